@@ -1,219 +1,21 @@
-// Package broker implements messaging: connections, destinations, subscriptions, dispatch,
-// acknowledgements, transactions, dead letter queues and limits. It is independent of the client
-// protocols and of how the store is replicated.
-//
-//	protocol ─ Conn.Send ─ Subscription.Ack ─ Tx.Commit      (any goroutine of the protocol)
-//	               │ admission, one pipeline per connection
-//	               ▼
-//	          Store.Propose … applied … done                 (the goroutine that applies the log)
-//	               │ arrivals, settlements: events
-//	               ▼
-//	          shard: queue.Machine of each mailbox           (one goroutine per shard)
-//	               │ effects
-//	               ▼
-//	          Outlet.Deliver, loader, Store.Propose
-//
-// A Broker serves clients only while its node is master: call Start on promotion and Stop on
-// demotion. Stop discards all state in memory, including dispatch state, non-persistent messages
-// and temporary destinations, unless HandOver has passed them on. DESIGN.md describes the design.
-//
-// # Implementing a protocol
-//
-// A protocol connection implements [Outlet]. [Broker.Connect] authenticates it and returns a [Conn].
-//
-//   - If a request returns no error, it is accepted. done is called exactly once, in the order of
-//     the request queue. Respond to the client in done.
-//   - Every error has a [Kind]; see [KindOf]. The protocol maps kinds to its codes in one table.
-//     After [ErrUnknown] and [ErrNotMaster], close the socket without a response. The client then
-//     retries on the next master.
-//   - Outlet.Deliver receives the messages and must not block. Delivery.Sub.Value() returns
-//     Spec.Value, so the protocol needs no map of subscriptions. After writing a message, call
-//     Delivery.Written and set Delivery.Message to nil.
-//   - [Subscription.Settle] handles the acknowledgements of all protocols.
-//   - Call [Tx.Fail] if a request in a transaction was refused and the client gets no response to it.
-//   - Check [Broker.Leased] immediately before each write to the socket, for both messages and
-//     responses.
 package broker
 
-import (
-	"context"
-	"crypto/tls"
-	"errors"
-	"log/slog"
-	"sync"
-	"time"
+import "crypto/tls"
 
-	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/security/access"
-	"github.com/quorate/quorate/internal/storage/store"
-	"github.com/quorate/quorate/internal/storage/wal"
-)
+// A Broker opens connections. It is a master, or an edge that relays to the master.
+type Broker interface {
+	// LogIn authenticates a user. It is for protocols that receive the password before the client id.
+	// Pass the result to Connect as ConnInfo.Login, or call Decide if the client does not get that far.
+	LogIn(ConnInfo) (*Login, error)
 
-// Config configures a Broker. Store is required. The zero value of every other field selects a
-// default.
-type Config struct {
-	Name     string
-	URL      string // the URL at which clients reach the broker; used in advisories
-	Policies Policies
-	Access   func() *access.Guard // returns the current users and permissions, never nil; a nil function disables access control
-	Limits   Limits
-	Bin      Bin
-	Store    Store
-	Spill    Spill            // disk storage for non-persistent backlogs; if nil, they stay in memory within Limits.Memory
-	Room     func() FreeSpace // returns the free disk space; if nil, only Limits apply
-	Leased   func() bool      // reports whether this node may deliver and confirm now; nil means always
-	Now      func() time.Time // wall time, for expiry; nil: time.Now
-	Logger   *slog.Logger
-	Shards   int         // number of event loops; default 4
-	Observe  func(Event) // receives every Event; must not block
+	// Connect opens a connection. A client may reconnect before the loss of its old connection is
+	// detected. If ID, client id and user are the same, Connect first closes the old connection and its
+	// Outlet, and releases all its resources.
+	Connect(ConnInfo, Outlet) (Conn, error)
 
-	// LoggedIn is called once for each login, with its final outcome. refused is nil for an
-	// accepted login. LoggedIn must not block, and may be nil.
-	LoggedIn func(info ConnInfo, refused error)
-	// OperatorMaySend reports whether a console user, as recorded by WithOperator, may still send
-	// messages. nil means that there is no console.
-	OperatorMaySend func(record string) bool
-	// OperatorRefresher is access.Guard.Refresher for such a record. nil means that Access has all console users.
-	OperatorRefresher func(record string) func(context.Context) (string, error)
-
-	Destinations    []message.Destination // queues and topics that Start creates
-	Virtual         Virtual
-	SelectorCache   SelectorCache
-	Statistics      StatisticsPlugin
-	NoScheduler     bool // ignore the AMQ_SCHEDULED_* properties
-	MaxRepeat       int  // limit for the repeats of one scheduled message; 0: no limit
-	NoAdvisories    bool
-	AdviseAnonymous bool // producers without a destination cause advisories
-	UserIDs         bool // each message names the user who sent it, and a sender cannot name another user
-	NoDurables      bool // durable subscriptions are refused
-
-	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans
-	GCSweep      int           // limit for the destinations that one scan deletes; 0: no limit
-	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
-	TempGrace    time.Duration // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
-	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
-	TraceTerm    *TraceTerm    // keeps the history after Stop; may be nil
-	RecoveryID   string        // identifies the cluster's last restore, recovery or promotion; empty: there was none
-	Stamp        Stamp
-	Force        Persistence
-
-	// MasterID identifies one Start to the edges, and must be in its term record; see MarkTerm. With
-	// 0, ServeEdge refuses all edges. With Gated, the broker serves only after AwaitEdges.
-	MasterID uint64
-	Gated    bool
-}
-
-// Stamp corrects the timestamps of messages, as ActiveMQ's timeStampingBrokerPlugin does. The zero
-// value changes nothing.
-type Stamp struct {
-	On         bool          // set the timestamp from the broker's clock
-	FutureOnly bool          // keep the original times if the correction would make the message expire earlier
-	ZeroTTL    time.Duration // time to live for messages that have none; 0: they never expire
-	MaxTTL     time.Duration // upper limit for the time to live; 0: no limit
-	Network    bool          // also correct messages from other brokers
-}
-
-// Persistence overrides the delivery mode that senders choose.
-type Persistence uint8
-
-// The values of Persistence.
-const (
-	AsSent Persistence = iota
-	AlwaysPersistent
-	NeverPersistent
-)
-
-// A Broker serves connections while its node is master. It is safe for concurrent use.
-type Broker struct {
-	cfg      Config
-	failures access.Failures
-	edge     *Edge // set for the broker of an edge, which is never master
-
-	mu struct {
-		sync.Mutex
-		master *master
-	}
-}
-
-// New returns a broker. The broker refuses connections until Start is called.
-func New(cfg Config) *Broker {
-	cfg.Limits = cfg.Limits.withDefaults()
-	if cfg.Leased == nil {
-		cfg.Leased = func() bool { return true }
-	}
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Shards <= 0 {
-		cfg.Shards = 4
-	}
-	if cfg.Virtual.Topics == nil {
-		cfg.Virtual.Topics = []VirtualTopic{DefaultVirtualTopic()}
-	}
-	if cfg.LoggedIn == nil {
-		cfg.LoggedIn = func(ConnInfo, error) {}
-	}
-	if cfg.Observe == nil {
-		cfg.Observe = func(Event) {}
-	}
-	return &Broker{cfg: cfg}
-}
-
-// Start begins a term as master. It raises the format level if necessary, reads the list of queues from
-// the store, and starts the event loops, which run until Stop is called or ctx ends. The leader's term
-// record must have been applied.
-func (b *Broker) Start(ctx context.Context) error {
-	if b.cfg.Store == nil {
-		return errors.New("start broker: Config.Store is nil")
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.mu.master != nil {
-		return errors.New("start broker: already running")
-	}
-	r, err := newMaster(ctx, b)
-	if err != nil {
-		return err
-	}
-	b.mu.master = r
-	return nil
-}
-
-// PrepareStop announces that connections are about to be closed because Stop follows. Subscriptions
-// that would end with their last consumer are then kept for the next master.
-func (b *Broker) PrepareStop() {
-	if r := b.current(); r != nil {
-		r.stopping.Store(true)
-		r.demoted.Store(true)
-	}
-}
-
-// Stop ends the term as master. It closes the Outlet of every connection with err, discards all
-// state that is only in memory, and waits for the event loops to exit.
-func (b *Broker) Stop(err error) {
-	b.mu.Lock()
-	r := b.mu.master
-	b.mu.master = nil
-	b.mu.Unlock()
-	if r != nil {
-		r.stop(err)
-	}
-}
-
-// Leased reports whether this node may deliver and confirm at this moment. An Outlet checks it
-// again just before it writes to the socket [M8].
-func (b *Broker) Leased() bool { return b.cfg.Leased() }
-
-// Name returns the broker's name.
-func (b *Broker) Name() string { return b.cfg.Name }
-
-func (b *Broker) current() *master {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.mu.master
+	// Leased reports whether this node may deliver and confirm at this moment. An Outlet checks it
+	// again just before it writes to the socket [M8].
+	Leased() bool
 }
 
 // ConnInfo describes a connecting client.
@@ -271,7 +73,7 @@ type ConnInfo struct {
 // but must not call any other method of the broker.
 type Outlet interface {
 	// Deliver passes a message to the protocol. The subscription's prefetch limits the outstanding
-	// deliveries. maxUnwritten limits the bytes of the deliveries for which the Outlet has not
+	// deliveries. MaxUnwritten limits the bytes of the deliveries for which the Outlet has not
 	// called Delivery.Written.
 	Deliver(*Delivery)
 	// Close ends the connection. It is called at most once. If err is ErrUnknown or ErrNotMaster,
@@ -280,110 +82,33 @@ type Outlet interface {
 	Close(err error)
 }
 
-// Connect opens a connection. A client may reconnect before the loss of its old connection is
-// detected. If ID, client id and user are the same, Connect first closes the old connection and its
-// Outlet, and releases all its resources.
-func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
-	r := b.authenticator()
-	if r == nil || b.edge != nil && (info.Trusted || info.AsOwner) {
-		return nil, notServing()
-	}
-	l, err := b.authenticate(r, &info)
-	if err != nil {
-		return nil, err
-	}
-	if info.Provisional {
-		info.Login = l
-	}
-	var c *Conn
-	if b.edge != nil {
-		c, err = b.edge.connect(info, l.principal, out)
-	} else {
-		c, err = r.connectDirect(info, l.principal, out)
-	}
-	if err != nil || !info.Provisional {
-		l.Decide(err)
-	}
-	return c, err
+// MaxUnwritten limits the bytes of deliveries that are not yet written to a connection. It bounds
+// the memory of a client that does not read, whatever its prefetch.
+const MaxUnwritten = 1 << 20
+
+// A Drainer is an Outlet whose client may reconnect before the protocol has read the last requests
+// of the previous connection.
+type Drainer interface {
+	// Drain waits a bounded time until the requests that have arrived are handled, or until stop is
+	// closed. It does not change the connection. It reports whether the connection has ended.
+	Drain(stop <-chan struct{}) (ended bool)
 }
 
-// connectDirect opens the connection of an authenticated client of the master's own ports.
-func (r *master) connectDirect(info ConnInfo, p *principal, out Outlet) (*Conn, error) {
-	if info.Node = ""; !r.edgeGate.await(r.ctx) {
-		return nil, notServing()
-	}
-	c, err := r.connect(info, p, out)
-	if err != nil {
-		return nil, err
-	}
-	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
-	c.endWithToken()
-	r.observe(Event{Kind: ConnectionStarted, Conn: c.public()})
-	return c.public(), nil
+// An Aborter is an Outlet that can close one subscription and keep the connection open. When Abort
+// is called, the subscription has already ended for the given reason. If an Outlet is not an
+// Aborter, the broker closes the connection instead.
+type Aborter interface {
+	Abort(s Subscription, reason error)
 }
 
-// A Writer proposes batches of operations. done is called once for each batch, in the order of the
-// proposals, on the goroutine that applies the log. It must return quickly.
-type Writer interface {
-	Propose(b *store.Batch, done func(store.Result, error))
+// A BacklogWatcher is an Outlet whose protocol decides which non-durable subscriptions may lose
+// messages. Any other Outlet is disconnected if such a subscription may have lost persistent messages.
+type BacklogWatcher interface {
+	// NeedsBacklog is called when a failover may have lost the pending messages of a non-durable
+	// topic subscription. If it returns true, the connection is closed. It must not block.
+	NeedsBacklog(Subscription) bool
 }
 
-// A Directory lists the stored queues and the entries of the bin.
-type Directory interface {
-	Queues() []store.QueueInfo
-	Queue(id store.QueueID) (store.QueueInfo, bool)
-	InBin() []store.QueueInfo
-	Discarded(id store.QueueID) (store.QueueInfo, bool)
-}
-
-// A Reader reads pending messages, in order.
-type Reader interface {
-	Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]store.Stored, error)
-	Body(q store.QueueID, st *store.Stored) ([]byte, error)
-}
-
-// A JobReader reads scheduled messages in the order of their due times.
-type JobReader interface {
-	Jobs(after store.JobPos, n, maxBytes int) ([]store.Job, error)
-	Job(id store.JobID) (store.Job, error)
-	JobBody(j *store.Job) ([]byte, error)
-	LastJob() store.JobID
-}
-
-// A Ledger reports the stored XA branches.
-type Ledger interface {
-	Branch(store.Xid) store.Branch
-	Branches() []store.Branch
-	Touches(store.Xid) []store.Touch
-	Uses(store.Xid) []store.Use
-	PreparedBody(*store.Touch) ([]byte, error)
-}
-
-// A KeyReader looks up the stored keys for duplicate detection.
-type KeyReader interface {
-	HasSequence(producer string, sequence uint64) (known, seen bool)
-	HasSentID(id string) bool
-	HasVariant(producer string, sequence uint64, id string) bool
-}
-
-// A LogState reports the last applied entry, the last two term records and the format level of the log.
-type LogState interface {
-	Applied() (index wal.Index, term uint64, membership []byte)
-	TermIndex() wal.Index
-	PreviousTermIndex() wal.Index
-	Level() uint64
-}
-
-// Store is the broker's interface to the durable state. store.Store documents the methods.
-type Store interface {
-	Writer
-	Directory
-	Reader
-	JobReader
-	Ledger
-	KeyReader
-	LogState
-	Usage() store.Usage
-	Damage() store.Damage
-	CountHoles() (int, error)
-}
+// A Departer is an Outlet that supports planned disconnects. Any other Outlet is closed when the
+// master has received the held requests.
+type Departer interface{ Depart(cause error) }

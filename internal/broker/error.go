@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // A Kind classifies an Error. Each protocol maps kinds to its own error codes in one table.
@@ -44,7 +45,7 @@ type Error struct {
 	Detail string // a readable description, including any limit and its usage
 	Err    error  // the cause, may be nil
 
-	noSpace bool // flow control has refused a message that can fit later
+	NoSpace bool // flow control has refused a message that can fit later
 }
 
 // Error returns the operation, the detail and the cause in one line.
@@ -90,11 +91,39 @@ func KindOf(err error) Kind {
 	return KindInternal
 }
 
-// activeMQError returns an error with exactly ActiveMQ's text, which applications may match.
-func activeMQError(k Kind, format string, args ...any) *Error {
+// ActiveMQError returns an error with exactly ActiveMQ's text, which applications may match.
+func ActiveMQError(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Detail: fmt.Sprintf(format, args...)}
 }
 
-func errorf(k Kind, op, format string, args ...any) *Error {
+// Errorf returns an error of the operation op.
+func Errorf(k Kind, op, format string, args ...any) *Error {
 	return &Error{Kind: k, Op: op, Detail: fmt.Sprintf(format, args...)}
 }
+
+// EndsConnection reports whether err is an outcome after which the connection accepts no more
+// requests.
+func EndsConnection(err error) bool {
+	return err != nil && (errors.Is(err, ErrUnknown) || errors.Is(err, ErrNotMaster))
+}
+
+// ClosedError is the error of a request on a connection that has ended, or whose context is done.
+// When the master stops, the context is done before usable reports an error.
+func ClosedError(op string) error {
+	return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
+}
+
+// ErrConnectionClosed is ClosedError for any request.
+var ErrConnectionClosed = ClosedError("request")
+
+// NotServing returns the error for a login at a node that accepts no clients.
+func NotServing() error {
+	return &Error{Kind: KindNotMaster, Op: "connect", Detail: "this node is not the master"}
+}
+
+// MaxLoggedName is the number of characters that are logged of a user name whose login failed. The
+// limit keeps an unauthenticated client from filling the logs.
+const MaxLoggedName = 200
+
+// Clip truncates client-supplied text for use in a log line or an error.
+func Clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), 2*MaxLoggedName)], "") }

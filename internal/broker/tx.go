@@ -1,627 +1,137 @@
 package broker
 
 import (
-	"cmp"
 	"errors"
+	"iter"
 	"maps"
-	"net/url"
-	"slices"
-	"strings"
-	"sync"
 
-	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
+
+// Transactions is the part of a Conn that begins transactions and ends XA branches.
+type Transactions interface {
+	// Begin begins a transaction.
+	Begin() (Tx, error)
+
+	// Branch returns the transaction of an unprepared XA branch, and begins the branch if necessary.
+	// Any connection can send and settle in the transaction. If the connection that began the branch
+	// closes before the prepare, the branch becomes rollback-only; see ErrTorn.
+	//
+	// again means that the client is repeating a request that got no response. If a committed branch
+	// has the same Xid, Branch then assumes that it is the client's own branch. Instead of beginning
+	// the branch again, it returns an error that reports the branch as committed.
+	Branch(x store.Xid, again bool) (Tx, error)
+
+	// RepeatBranch reports that the client is replaying the work of a branch from an earlier
+	// connection. The branch's acknowledgements and the work of other connections may be lost. The
+	// branch therefore becomes rollback-only, unless it is prepared or an operator has ended it. A repeated
+	// commit of a committed branch still succeeds.
+	RepeatBranch(x store.Xid) error
+
+	// SyncBranches waits until the master knows the connection's work in XA branches, including failures and
+	// withdrawals. Another connection may then prepare or commit them.
+	SyncBranches() error
+
+	// Prepare prepares an XA branch. The branch then survives disconnects and failovers until it is
+	// committed or rolled back. Prepare may block like Send.
+	//
+	// done is called when a majority has stored the branch. readOnly means that the branch was empty
+	// and has ended. After an error other than ErrUnknown, the branch was rolled back or did not exist.
+	// A repeated Prepare has the same result.
+	Prepare(x store.Xid, done func(readOnly bool, err error))
+
+	// CommitBranch commits an XA branch. With onePhase, an unprepared branch is committed like a local
+	// transaction, and its outcome is not remembered. Otherwise the branch must have been prepared, by
+	// this master or an earlier one. A repeated commit succeeds.
+	CommitBranch(x store.Xid, onePhase bool, done func(error))
+
+	// RollbackBranch rolls back an XA branch, whether or not it is prepared.
+	RollbackBranch(x store.Xid, done func(error))
+
+	// ForgetBranch deletes the record of a branch that an operator has ended. An unprepared branch is
+	// rolled back, as in ActiveMQ. A prepared branch stays, because its global transaction may have
+	// been committed. ForgetBranch may block while another request on the branch is in progress.
+	ForgetBranch(x store.Xid, done func(error))
+
+	// Branches returns the prepared XA branches, and the branches that an operator has ended and their
+	// transaction manager has not yet forgotten, the oldest first. It omits the branches that the user
+	// may not end or forget.
+	Branches() []store.Branch
+}
 
 // A Tx is a transaction. Its sends and acknowledgements take effect atomically at Commit. It is
 // rolled back if its connection closes. Acknowledged deliveries stay outstanding until the
 // transaction ends; see Spec.Redelivers for the effect of a rollback on them.
-type Tx struct {
-	impl txImpl
-	xid  *store.Xid // id of an XA branch; nil for a local transaction
+type Tx interface {
+	// Fail makes the commit fail with err, and drops all sends of the transaction. Call it if a request
+	// in the transaction was refused and the client did not ask for a response.
+	Fail(err error)
 
-	// Only the master uses the other fields.
-	c         *localConn
-	principal *principal // the connection's principal when the transaction began
-	tag       requestTag // set by a relay before Commit
-	committed bool       // the commit has taken effect
+	// Commit commits the transaction. It may block like Send. done is called in request order. An error
+	// other than ErrUnknown means that the transaction was rolled back, with one exception: if a
+	// message's queue was deleted during the commit, the error names that message and the rest of the
+	// transaction is committed.
+	Commit(done func(error))
 
-	mu    sync.Mutex
-	ended bool
-	err   error // set by Fail
-	sends []outgoing
-	acks  []*ackSet
-	bytes int64 // size of sends
-	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
-
-	abandoned bool     // the connection that began the transaction has closed
-	onEnd     []func() // see afterEnd
+	// Rollback discards the transaction's sends and reverts its acknowledgements. If a subscription has
+	// Spec.Redelivers, its deliveries become outstanding again. Otherwise they are requeued with the
+	// redelivered flag and one more failed delivery.
+	Rollback(done func(error))
 }
 
-// A txImpl ends a Tx. It is a localTx on the master, and an edgeTx on an edge.
-type txImpl interface {
-	fail(err error)
-	commit(done func(error))
-	rollback(done func(error))
+// Errors for requests on an XA branch. Use errors.Is to test for them.
+var (
+	ErrNoBranch       = errors.New("the XA branch does not exist")
+	ErrNotPrepared    = errors.New("the XA branch is not prepared")
+	ErrPrepared       = errors.New("the XA branch is already prepared")
+	ErrForced         = errors.New("an operator has committed the XA branch")
+	ErrForcedBack     = errors.New("an operator has rolled back the XA branch")
+	ErrBranchFinished = errors.New("the XA branch is already committed")
+)
+
+// ErrTorn means that an XA branch is rollback-only, because part of its work was lost.
+var ErrTorn = errors.New("part of the XA branch was lost when a connection closed")
+
+// MaxRollbackOnly limits the rollback-only branches of one user that are remembered until a client ends them.
+const MaxRollbackOnly = 10_000
+
+// A RollbackOnlySet holds the ids of branches that lost work before they were prepared. A client
+// that continues or restarts such a branch cannot know which work is missing.
+type RollbackOnlySet struct {
+	all  map[store.Xid]struct{}
+	last []store.Xid // ring buffer in order of insertion
+	next int
 }
 
-type localTx struct{ *Tx }
-
-func (c *localConn) newTx(x *store.Xid) *Tx {
-	t := &Tx{c: c, xid: x, principal: c.principal.Load()}
-	t.impl = localTx{t}
-	return t
-}
-
-func (c *localConn) Begin() (*Tx, error) {
-	if err := c.usable("begin"); err != nil {
-		return nil, err
-	}
-	tx := c.newTx(nil)
-	if !own(c, &c.mu.txs, tx) {
-		return nil, closedError("begin")
-	}
-	return tx, nil
-}
-
-// send adds a message to the transaction. The extra bytes count only toward the limits of open transactions.
-func (t *Tx) send(s outgoing, extra int64, done func(error)) error {
-	t.mu.Lock()
-	if t.ended {
-		t.mu.Unlock()
-		return errorf(KindNotFound, "send", "the transaction has already ended")
-	}
-	if t.err != nil {
-		t.mu.Unlock()
-		t.c.submit(&op{name: "send", done: done})
-		return nil
-	}
-	if err := t.reserve("send", s.size+extra); err != nil {
-		t.mu.Unlock()
-		return err
-	}
-	t.bytes, t.held = t.bytes+s.size, t.held+extra
-	s.boxes, s.stored, s.epoch = nil, 0, nil // the commit routes the message again, and the lists can be long
-	t.sends = append(t.sends, s)
-	t.mu.Unlock()
-	t.c.submit(&op{name: "send", done: done})
-	return nil
-}
-
-// sources returns the sources of the messages that t has acknowledged.
-func (t *Tx) sources() (all map[*source]struct{}) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, a := range t.acks {
-		for _, d := range a.held {
-			put(&all, d.source, struct{}{})
-		}
-	}
-	return all
-}
-
-func (c *localConn) transactions() []*Tx {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Collect(maps.Keys(c.mu.txs))
-}
-
-// ackBytes is the charge for one acknowledgement in an open transaction.
-const ackBytes = 512
-
-func (r *master) openTxLimit() int64 {
-	return limits.OpenTransactions(r.cfg.Limits.Transaction, r.share(limits.TransactionMemory))
-}
-
-// Transactions of up to 1/smallTxDivisor of openTxLimit may exceed it by 1/txReserveDivisor together.
-// Otherwise one large transaction would make all others fail.
-const smallTxDivisor, txReserveDivisor = 32, 8
-
-// reserveTxBytes charges bytes to the limit for all open transactions. total is the resulting size of their transaction.
-func (r *master) reserveTxBytes(op string, bytes, total int64) error {
-	one, limit := r.cfg.Limits.Transaction, r.openTxLimit()
-	if total <= limit/smallTxDivisor {
-		limit += limit / txReserveDivisor
-	}
-	if sum := r.openTxBytes.Add(bytes); sum > limit {
-		r.openTxBytes.Add(-bytes)
-		return errorf(KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
-			sum, limit, one)
-	}
-	return nil
-}
-
-// reserve charges bytes to the limits for this transaction and for all open transactions. mu is
-// held.
-func (t *Tx) reserve(op string, bytes int64) error {
-	if one := t.c.r.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
-		return errorf(KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
-	}
-	return t.c.r.reserveTxBytes(op, bytes, t.bytes+t.held+bytes)
-}
-
-// settle adds the acknowledgements of a to the transaction, and submits o. The shards have already
-// been notified.
-func (t *Tx) settle(o *op, a *ackSet) {
-	t.mu.Lock()
-	switch bytes := int64(ackBytes*len(a.held) + len(a.outcome.Cause)); {
-	case t.ended:
-		o.err = errorf(KindNotFound, o.name, "the transaction has already ended")
-	default: // even after Fail, because the acknowledgements take memory until the transaction ends
-		if o.err = t.reserve(o.name, bytes); o.err == nil {
-			t.held += bytes
-		}
-	}
-	if o.err == nil {
-		t.acks = append(t.acks, a)
-	}
-	t.mu.Unlock()
-	if o.err != nil {
-		a.undo(queue.Lost)
-		t.Fail(o.err)
-	}
-	t.c.submit(o)
-}
-
-// Fail makes the commit fail with err, and drops all sends of the transaction. Call it if a request
-// in the transaction was refused and the client did not ask for a response.
-func (t *Tx) Fail(err error) { t.impl.fail(err) }
-
-func (t localTx) fail(err error) {
-	t.mu.Lock()
-	if t.err != nil || t.ended {
-		t.mu.Unlock()
+// Add adds a branch. In a full set, it replaces the oldest one.
+func (t *RollbackOnlySet) Add(x store.Xid) {
+	if _, known := t.all[x]; known {
 		return
 	}
-	t.err = err
-	bytes := t.bytes
-	t.sends, t.bytes = nil, 0
-	t.mu.Unlock()
-	t.c.r.openTxBytes.Add(-bytes)
-}
-
-// A txWork holds the sends and acknowledgements of a transaction that has ended or is prepared.
-type txWork struct {
-	unlogged int64 // memory of a prepared branch that countPrepared cannot see
-
-	sends []outgoing
-	acks  []*ackSet
-	bytes int64 // size of sends
-	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
-	err   error // set by Fail
-
-	admitted // set by admit
-
-	touched map[destinationUse]struct{} // destinations of a prepared branch; read-only
-}
-
-// take ends the transaction and returns its work. It reports false if the transaction had already
-// ended.
-func (t *Tx) take() (g txWork, ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.ended {
-		return g, false
+	if t.all == nil {
+		t.all = make(map[store.Xid]struct{})
 	}
-	t.ended = true
-	g = txWork{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
-	for _, fn := range t.onEnd {
-		fn()
-	}
-	t.sends, t.acks, t.onEnd = nil, nil, nil
-	return g, true
-}
-
-// undo reverts all acknowledgements of the transaction. The messages are requeued with the given
-// reason, unless their client redelivers them itself.
-func (g *txWork) undo(why queue.Reason) {
-	for _, a := range g.acks {
-		a.undo(why)
-	}
-}
-
-func (a *ackSet) undo(why queue.Reason) {
-	s := a.source.sub
-	if s.spec.Redelivers {
-		a.post(evResume, 0)
+	if len(t.last) < MaxRollbackOnly {
+		t.last = append(t.last, x)
 	} else {
-		a.post(evReturn, why)
+		delete(t.all, t.last[t.next])
+		t.last[t.next] = x
+		t.next = (t.next + 1) % MaxRollbackOnly
 	}
-	s.release(a, !s.spec.Redelivers)
+	t.all[x] = struct{}{}
 }
 
-// Commit commits the transaction. It may block like Send. done is called in request order. An error
-// other than ErrUnknown means that the transaction was rolled back, with one exception: if a
-// message's queue was deleted during the commit, the error names that message and the rest of the
-// transaction is committed.
-func (t *Tx) Commit(done func(error)) { t.impl.commit(done) }
-
-func (t localTx) commit(done func(error)) {
-	c := t.c
-	g, ok := t.take()
-	if !ok {
-		c.submit(failedOp("commit", done, errorf(KindNotFound, "commit", "the transaction has already ended")))
-		return
-	}
-	disown(c, &c.mu.txs, t.Tx)
-	t.forgetBranch()
-	defer c.r.openTxBytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
-	var rejected rejections
-	err := g.err
-	if err != nil {
-		err = &Error{Kind: KindTxRolledBack, Op: "commit", Detail: "a request in the transaction was refused", Err: err}
-	} else if rejected, err = g.rejections(c.r); err == nil {
-		err = t.admit(&g)
-	} else if errors.Is(err, ErrUnknown) { // the term has ended, and an edge needs its deliveries to repeat the commit
-		c.submit(failedOp("commit", done, err))
-		return
-	}
-	if err != nil {
-		if c.info.StopsAtLimit && KindOf(err) == KindResourceLimit {
-			c.limitRefusal.Store(new(err))
-		}
-		g.undo(queue.Lost)
-		c.submit(failedOp("commit", done, err))
-		return
-	}
-	defer g.leave()
-	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Lost) }}
-	sends := g.sends
-	b := g.log(c.r)
-	rejected.log(c.r, b)
-	for i := range sends {
-		if s := &sends[i]; s.logged() {
-			o.bytes += s.size
-		} else {
-			o.shardBytes += s.size
-		}
-	}
-	if t.tag.addTo(b); b.Len() == 0 {
-		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // without logged messages, no target can be missed
-		c.submitSends(o, requestTag{})
-		return
-	}
-	o.applied = func(o *op, res store.Result) error {
-		for i := range res.Ops {
-			if c := res.Ops[i].Code; c == store.NoStage || c == store.NoUpload {
-				return errorf(KindTxRolledBack, "commit", "the store dropped the transaction before the commit: %v", c)
-			}
-		}
-		o.shardBytes = 0
-		rejected.applied(c.r, res)
-		return t.applyCommit(&g, res)
-	}
-	c.propose(o, b)
+// Has reports whether the set has a branch.
+func (t *RollbackOnlySet) Has(x store.Xid) bool {
+	_, ok := t.all[x]
+	return ok
 }
 
-// log returns a batch with the admitted sends, followed by the acknowledgements.
-func (g *txWork) log(r *master) *store.Batch {
-	b := new(store.Batch)
-	if g.bytes > largeTransaction {
-		b.Grow(int(g.bytes))
-	}
-	for i := range g.sends {
-		if s := &g.sends[i]; s.logged() {
-			s.log(r, b)
-			if g.bytes > largeTransaction {
-				s.unload()
-			}
-		}
-	}
-	for _, a := range g.acks {
-		if a.outcome.Result == Consumed {
-			a.remove(b)
-		}
-	}
-	return b
-}
+// Len returns the number of branches.
+func (t *RollbackOnlySet) Len() int { return len(t.all) }
 
-// largeTransaction is the size in bytes above which a commit releases the message bodies as soon as
-// they are in the batch.
-const largeTransaction = 1 << 20
+// Delete removes a branch.
+func (t *RollbackOnlySet) Delete(x store.Xid) { delete(t.all, x) }
 
-// unload releases the body of a logged message whose targets are all in the store. The body is read
-// again for delivery.
-func (s *outgoing) unload() {
-	if s.scheduled == nil && !s.publishesBody() {
-		s.dropBody()
-	}
-}
-
-// publishesBody reports whether publish needs the body.
-func (s *outgoing) publishesBody() bool {
-	return len(s.topics) > 0 || s.stored < len(s.boxes) || slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return b.policy().Advise.Delivery })
-}
-
-func (s *outgoing) dropBody() {
-	m := *s.msg
-	m.Body = nil
-	s.msg, s.missing = &m, s.bodySize()
-}
-
-// admit routes the transaction's messages and waits until flow control admits all of them. The
-// messages count as sent at the commit, so subscriptions that were created since the send receive
-// them. After success, the caller must release g.room and g.inFlight, and call g.leave.
-func (t *Tx) admit(g *txWork) (err error) {
-	sends, copies := g.sends, int64(0)
-	if len(sends) == 0 {
-		return nil // acknowledgements are never blocked, because they may free the space that senders wait for
-	}
-	if earlier := t.c.limitRefusal.Load(); earlier != nil {
-		return *earlier
-	}
-	if err := t.c.recheckRequest(t.principal, sends, nil); err != nil { // routing can create destinations
-		return err
-	}
-	for i := range sends {
-		s := &sends[i]
-		if s.scheduled == nil {
-			if err := t.c.r.route(t.c.ctx, "commit", s, t.c); err != nil {
-				return err
-			}
-		}
-		t.c.r.avoidUsedNumber(s, true)
-		copies += s.copyBytes()
-		if err := t.c.r.checkCopies("commit", copies); err != nil { // before the lists of targets fill the memory
-			return err
-		}
-	}
-	t.c.admitting.Add(1)
-	defer t.c.admitting.Add(-1)
-	g.admitted, err = t.c.admit("commit", t.principal, sends, g.acks)
-	return err
-}
-
-// avoidUsedNumber gives a message a new identity if an earlier client has used its number. The store learns the number
-// of a prepared message only at its commit, and would then drop that message. Only a transaction looks up the stored
-// numbers, because it cannot repeat one of its sends as op.sendUnchecked does.
-func (r *master) avoidUsedNumber(s *outgoing, transacted bool) {
-	p := &s.producer
-	if p.Name == "" || p.Forwarded {
-		return
-	}
-	if r.branches.hasMessage(s.msg) || transacted && p.New && r.hasStored(&Producer{Name: p.Name, Sequence: p.Sequence}) {
-		s.producer, s.msg = Producer{}, r.asCopy(s.msg)
-	}
-}
-
-// applyCommit applies the effects of a commit: the arrivals in send order, and then the
-// settlements. Its error names a message that was lost because its queue was deleted just before
-// the commit.
-func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
-	t.committed = true
-	n := 0
-	for i := range g.sends {
-		s := &g.sends[i]
-		t.c.stats.enqueued.Add(1)
-		var out *store.Outcome
-		if s.logged() {
-			out = &res.Ops[n]
-			n++
-		}
-		if err := t.c.publish(s, out); err != nil && missed == nil {
-			missed = &Error{Kind: KindOf(err), Op: "commit", Detail: "the transaction is committed except for message " + s.msg.ID, Err: err}
-		}
-	}
-	outs := res.Ops[n:]
-	for _, a := range g.acks {
-		if a.outcome.Result == Consumed {
-			outs = a.settled(a.outcome, outs)
-		} else {
-			a.notifyShards(a.outcome)
-		}
-		a.source.sub.release(a, true)
-	}
-	return missed
-}
-
-// rejectedPrefix starts the key of a rejection record.
-//
-// A shard dead-letters a rejected message only after the commit. The commit's batch therefore has a
-// record of the queueState, with the key "r<lane>/<seq>" and the escaped cause, from which the next
-// master completes the rejection. The record exists until the move has ended.
-const rejectedPrefix = "r"
-
-func rejectedKey(p queue.Place) string {
-	return rejectedPrefix + strings.TrimPrefix(delayKey(p), delayPrefix)
-}
-
-// A rejection is a stored message that a transaction rejects.
-type rejection struct {
-	d    *Delivery
-	note *message.Message
-	op   int // index of the note in the batch
-}
-
-type rejections []rejection
-
-// rejections lists the rejected messages. It may block to create the store for their records.
-func (g *txWork) rejections(r *master) (all rejections, err error) {
-	for _, a := range g.acks {
-		for _, d := range a.held {
-			if kind, _ := a.outcome.event(d.source.box); kind == evReject && !d.entry.Volatile {
-				rec := stateRecord{queue: d.source.box.id, key: rejectedKey(d.entry.Place), value: url.QueryEscape(clip(cmp.Or(a.outcome.Cause, rejectedCause)))}
-				all = append(all, rejection{d: d, note: rec.note()})
-			}
-		}
-	}
-	if all != nil {
-		_, err = r.retained.mailbox(r.ctx, "commit")
-	}
-	return all, err
-}
-
-func (all rejections) log(r *master, b *store.Batch) {
-	for i, x := range all {
-		box := x.d.source.box
-		b.SetCount(box.id, box.pos(x.d.entry), max(x.d.Count, 1)) // see restoreRejection
-		all[i].op = b.Len()
-		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: r.retained.box.id}}, Header: x.note.AppendHeader(nil)})
-	}
-}
-
-func (all rejections) applied(r *master, res store.Result) {
-	for _, x := range all {
-		if seqs := res.Ops[x.op].Seqs; len(seqs) > 0 {
-			r.retained.state.load(x.note, store.Pos{Seq: seqs[0]})
-		}
-	}
-}
-
-// rejectedExpiry is the expiration of an entry with a rejection record. The machine thus passes the entry
-// to moveToDLQ instead of a consumer.
-const rejectedExpiry = 1
-
-// restoreRejection applies the stored record to a message that was read from the store. The loader calls it.
-func (b *mailbox) restoreRejection(e *queue.Entry) {
-	state := &b.shard.r.retained.state
-	if e.Count == 0 {
-		return
-	}
-	if cause, err := url.QueryUnescape(state.get(b.id, rejectedKey(e.Place))); err == nil && cause != "" {
-		e.Expires, e.Note = rejectedExpiry, cause
-	}
-}
-
-// Rollback discards the transaction's sends and reverts its acknowledgements. If a subscription has
-// Spec.Redelivers, its deliveries become outstanding again. Otherwise they are requeued with the
-// redelivered flag and one more failed delivery.
-func (t *Tx) Rollback(done func(error)) { t.impl.rollback(done) }
-
-func (t localTx) rollback(done func(error)) {
-	g, ok := t.take()
-	t.c.r.openTxBytes.Add(-g.bytes - g.held)
-	if !ok {
-		t.c.submit(failedOp("rollback", done, errorf(KindNotFound, "rollback", "the transaction has already ended")))
-		return
-	}
-	disown(t.c, &t.c.mu.txs, t.Tx)
-	if t.forgetBranch(); t.c.migrates() { // no consumer has failed
-		g.giveBack()
-	} else {
-		g.undo(queue.Failed)
-	}
-	t.c.submit(&op{name: "rollback", done: done})
-}
-
-// abandon rolls back a transaction whose connection has closed. If the transaction is an XA branch,
-// the branch becomes rollback-only, so that other connections that continue it get an error when
-// they try to prepare or commit it. The acknowledgements that those connections made in the branch
-// are reverted as in a rollback.
-func (t *Tx) abandon() {
-	t.mu.Lock()
-	t.abandoned, t.onEnd = true, nil
-	t.mu.Unlock()
-	g, ok := t.take()
-	if ok {
-		if t.xid != nil {
-			t.c.r.branches.markRollbackOnly(t.c.Sender(), *t.xid)
-		}
-		t.forgetBranch()
-	}
-	t.c.r.openTxBytes.Add(-g.bytes - g.held)
-	for _, a := range g.acks {
-		if a.source.sub.conn.is(t.c) {
-			a.giveBack()
-		} else {
-			a.undo(lostAck)
-		}
-	}
-}
-
-// giveBack requeues all messages that the transaction has acknowledged, even if their client would
-// redeliver them itself.
-func (g *txWork) giveBack() {
-	for _, a := range g.acks {
-		a.giveBack()
-	}
-}
-
-func (a *ackSet) giveBack() {
-	a.post(evReturn, queue.Lost)
-	a.source.sub.release(a, true)
-}
-
-// failedOp returns an op that completes with err in request order, without ending the connection.
-func failedOp(name string, done func(error), err error) *op {
-	return &op{name: name, done: done, err: err}
-}
-
-// orphanAcks tracks stored messages that an open transaction has acknowledged and whose consumer
-// has closed. Without a consumer, their queue can be deleted, which moves them to the bin and
-// discards the queue's machine. RestoreFromBin must not restore such messages, and orphanAcks is then
-// the only record that the commit will consume them.
-type orphanAcks struct {
-	sync.Mutex
-	all map[store.QueueID]map[store.Pos]struct{}
-
-	volatile map[*Delivery]*mailbox // such non-persistent messages, which a deletion would destroy
-}
-
-// countVolatile returns how many non-persistent messages of box have an orphaned acknowledgement.
-func (l *orphanAcks) countVolatile(box *mailbox) (n int64) {
-	l.Lock()
-	defer l.Unlock()
-	for _, b := range l.volatile {
-		if b == box {
-			n++
-		}
-	}
-	return n
-}
-
-// add records the deliveries of list that a transaction has acknowledged.
-func (l *orphanAcks) add(list []*Delivery) {
-	l.Lock()
-	defer l.Unlock()
-	for _, d := range list {
-		if d.tx == nil || d.source == nil {
-			continue
-		}
-		if l.all == nil {
-			l.all, l.volatile = map[store.QueueID]map[store.Pos]struct{}{}, map[*Delivery]*mailbox{}
-		}
-		box := d.source.box
-		if d.entry.Volatile {
-			l.volatile[d] = box
-			continue
-		}
-		if l.all[box.id] == nil {
-			l.all[box.id] = map[store.Pos]struct{}{}
-		}
-		l.all[box.id][box.pos(d.entry)] = struct{}{}
-	}
-}
-
-// remove deletes the deliveries of a transaction that has ended.
-func (l *orphanAcks) remove(list []*Delivery) {
-	l.Lock()
-	defer l.Unlock()
-	for _, d := range list {
-		delete(l.volatile, d)
-		if d.source == nil || d.entry.Volatile { // a volatile message shares its position with a stored one
-			continue
-		}
-		box := d.source.box
-		delete(l.all[box.id], box.pos(d.entry))
-		if len(l.all[box.id]) == 0 {
-			delete(l.all, box.id)
-		}
-	}
-}
-
-// among returns the positions of the messages of list that have an orphaned acknowledgement in
-// queue q.
-func (l *orphanAcks) among(q store.QueueID, list []store.Stored) map[store.Pos]bool {
-	l.Lock()
-	defer l.Unlock()
-	found := map[store.Pos]bool{}
-	for i := range list {
-		if _, ok := l.all[q][list[i].Pos]; ok {
-			found[list[i].Pos] = true
-		}
-	}
-	return found
-}
+// All returns the branches in no particular order.
+func (t *RollbackOnlySet) All() iter.Seq[store.Xid] { return maps.Keys(t.all) }

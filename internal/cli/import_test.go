@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/migrate/amqstore"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
@@ -16,7 +16,7 @@ import (
 
 func TestImportReportsOnlyWhatItHasProved(t *testing.T) {
 	data, _ := oldstore.Unpack(t, "leveldb-5.15.3-image")
-	url := oldstore.Target(t, broker.Config{})
+	url := oldstore.Target(t, master.Config{})
 	run := func(code int, text string, args ...string) string {
 		t.Helper()
 		out, errs, got := quorate(t, append([]string{"import", data, "--doubtful"}, args...)...)
@@ -67,7 +67,7 @@ func TestImportOfAPossibleSlaveRunsAndFails(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, "leveldb", "nodeid.txt"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, _, code := quorate(t, "import", data, "--doubtful", "--json", "--to", oldstore.Target(t, broker.Config{}))
+	out, _, code := quorate(t, "import", data, "--doubtful", "--json", "--to", oldstore.Target(t, master.Config{}))
 	var r importReport
 	if err := json.Unmarshal([]byte(out), &r); err != nil || code != 1 || r.Imported != r.Messages || !strings.Contains(out, "Name all replicas") {
 		t.Errorf("status %d, %v\n%s", code, err, out)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/web"
@@ -23,7 +23,7 @@ import (
 // startMaster starts a master with a management socket. run runs a command against it.
 func startMaster(t *testing.T) (st *station.Station, run func(args ...string) string) {
 	t.Helper()
-	st = station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+	st = station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}})
 	srv := console.New(st, slog.New(slog.DiscardHandler))
 	srv.Mount("/api/", web.Local(st.Model))
 	dir := listen(t, srv)
@@ -280,7 +280,7 @@ func TestMigrateExcludes(t *testing.T) {
 }
 
 func TestFailedLookupChangesNothing(t *testing.T) {
-	st := station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+	st := station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}})
 	st.Send(t, "orders", "hello")
 	st.Send(t, "queue/orders", "hello")
 	srv, local := console.New(st, slog.New(slog.DiscardHandler)), web.Local(st.Model)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 )
@@ -107,7 +107,7 @@ Each row ends with the counts of all outcomes other than "acknowledged", such as
 			err := l.api(c.Context(), http.MethodGet, []string{"destinations"}, nil, nil, &list)
 			list = slices.DeleteFunc(list, func(d console.Destination) bool {
 				destKind, name, _ := strings.Cut(d.Name, "://")
-				return kind != "" && kind != destKind || !broker.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
+				return kind != "" && kind != destKind || !master.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
 			})
 			return list, func(out io.Writer) error { return printDestinations(out, list) }, err
 		})

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -26,7 +26,7 @@ import (
 
 // TestActiveMQsOptions runs producer and consumer over OpenWire with ActiveMQ's option names.
 func TestActiveMQsOptions(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }) +
 		"?wireFormat.maxInactivityDuration=60000" // a busy machine may delay the keep-alive frames
 
@@ -84,7 +84,7 @@ func TestUntrustedCertificateNamesTheOption(t *testing.T) {
 }
 
 func TestQuietMigrationPrintsWarnings(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, solo.Foreign(conn), n.Broker, openwire.Options{}) // the command reports any error
 	})
@@ -96,7 +96,7 @@ func TestQuietMigrationPrintsWarnings(t *testing.T) {
 
 // An AMQP sender can reuse a message id, and all pending messages have the redelivered flag after a failover.
 func TestConsumerPrintsMessagesWithOneID(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	stored := &content.Store{Reader: redeliveries{"a", "b", "c"},
 		Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}}}
@@ -128,7 +128,7 @@ func serveBothProtocols(n *solo.Node) map[string]string {
 }
 
 func TestConsumerTakesNothingByMistake(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	for scheme, url := range serveBothProtocols(n) {
 		object := message.Message{Format: message.Object, Encoding: message.OpenWire, Body: []byte("\xac\xed\x00\x05t\x00\x01a")}
 		for name, c := range map[string]struct {
@@ -158,7 +158,7 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 }
 
 func TestConsumerKeepsTheSubscriptionOfAnApplication(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	for scheme, url := range serveBothProtocols(n) {
 		const refusal = `the selector "JMSPriority < 9"`
 		for name, c := range map[string]struct {
@@ -202,7 +202,7 @@ func TestPayloadInAnotherEncodingIsSentAsBytes(t *testing.T) {
 }
 
 func TestProducerGivesUpARefusedBatch(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	url := "failover:(stomp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) }) + ")"
 	output, code := runHere(t, "producer", "--brokerUrl", url, "--destination", "/remote-temp-queue/gone,/queue/a",
 		"--count", "2", "--transactionBatchSize", "2", "--sleep", "100")
@@ -212,7 +212,7 @@ func TestProducerGivesUpARefusedBatch(t *testing.T) {
 }
 
 func TestTransactedAcknowledgementDoesNotAwaitAReconnect(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	var logins atomic.Int32
 	address := n.Serve(func(ctx context.Context, c net.Conn) {
 		if logins.Add(1) > 1 {
@@ -240,7 +240,7 @@ func TestTransactedAcknowledgementDoesNotAwaitAReconnect(t *testing.T) {
 }
 
 func TestBatchFromTwoConnectionsCommitsItsCurrentPart(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	url := "failover:(tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }) + ")"
 	c, err := client.Dial(t.Context(), url, client.Options{DialTimeout: time.Minute, HeartBeat: [2]time.Duration{-1, -1}})
 	if err != nil {
@@ -270,9 +270,9 @@ func TestBatchFromTwoConnectionsCommitsItsCurrentPart(t *testing.T) {
 }
 
 func TestConsumerBatchExceedsThePrefetchOfAPolicy(t *testing.T) {
-	p := broker.DefaultPolicy()
+	p := master.DefaultPolicy()
 	p.QueuePrefetch = 10
-	n := solo.Start(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}})
+	n := solo.Start(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	must(t, "producer", "--brokerUrl", url, "--count", "20")
 	output := must(t, "consumer", "--brokerUrl", url, "--count", "20", "--ackMode", transacted, "--batchSize", "20", "--prefetch", "1000", "--timeout", "20s")
@@ -282,7 +282,7 @@ func TestConsumerBatchExceedsThePrefetchOfAPolicy(t *testing.T) {
 }
 
 func TestConsumerBatchExceedsDefaultPrefetch(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	for _, mode := range []string{clientAcknowledge, transacted} {
 		output := must(t, "producer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--transactionBatchSize", "1002")

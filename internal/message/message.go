@@ -91,6 +91,15 @@ func ParseDestination(s string) (Destination, error) {
 // Composite reports whether d is a comma-separated list of destinations.
 func (d Destination) Composite() bool { return strings.Contains(d.Name, ",") }
 
+// HasKind reports whether d, or a name in its list, has one of the kinds.
+func (d Destination) HasKind(kinds ...Kind) bool {
+	if !d.Composite() {
+		return slices.Contains(kinds, d.Kind)
+	}
+	all, _ := d.Split() // a malformed list has no parts
+	return slices.ContainsFunc(all, func(one Destination) bool { return slices.Contains(kinds, one.Kind) })
+}
+
 // Split returns the elements of a composite destination. An element without its own prefix, such as
 // A in "A,topic://B", has the kind of d. Empty elements are skipped. If all elements are empty, the
 // result is one destination with an empty name.

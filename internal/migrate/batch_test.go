@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -17,9 +17,9 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 		want = append(want, fmt.Sprint(i, strings.Repeat(" ", 12<<10)))
 	}
 	for _, kind := range []string{"queue", "subscription", "schedule"} {
-		cfg := broker.Config{Name: "new"}
+		cfg := master.Config{Name: "new"}
 		cfg.Limits.MessageSize, cfg.Limits.Transaction = 16<<10, 64<<10
-		from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
+		from, to := start(t, master.Config{Name: "old"}), start(t, cfg)
 		info := wire.ConsumerInfo{Destination: queue("orders")}
 		var properties []wire.Property
 		switch kind {
@@ -53,9 +53,9 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 func TestRepeatedBatchWithBridgedMessages(t *testing.T) {
 	t.Parallel()
 	const n = 12
-	cfg := broker.Config{Name: "new"}
+	cfg := master.Config{Name: "new"}
 	cfg.Limits.MessageSize, cfg.Limits.Transaction = 16<<10, 64<<10
-	from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
+	from, to := start(t, master.Config{Name: "old"}), start(t, cfg)
 	path := to.client("").brokerPath()
 	for range n {
 		m := text(queue("q"), strings.Repeat(" ", 12<<10))
@@ -72,7 +72,7 @@ const retainProperty = "ActiveMQ.Retain"
 
 // ActiveMQ stores a subscription's message with the request to retain it.
 func TestMovedBacklogKeepsTheRetainedMessage(t *testing.T) {
-	to, ctx, retain := start(t, broker.Config{Name: "new"}), testContext(t), wire.Property{Name: retainProperty, Value: true}
+	to, ctx, retain := start(t, master.Config{Name: "new"}), testContext(t), wire.Property{Name: retainProperty, Value: true}
 	to.send(text(topic("t"), "new", retain))
 	conn := to.client("device")
 	target, err := (&Subscription{Name: "s", Topic: "t"}).open(ctx, conn)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 )
 
@@ -38,7 +38,7 @@ func TestHasLogin(t *testing.T) {
 
 func TestUnsupportedReleaseIsRefused(t *testing.T) {
 	t.Parallel()
-	current, other := start(t, broker.Config{Name: "current"}), start(t, broker.Config{Name: "other"})
+	current, other := start(t, master.Config{Name: "current"}), start(t, master.Config{Name: "other"})
 	for version, refused := range map[string]bool{
 		"82c30656": true, "5d22405-dirty": true, "dev": true, "v0.0.0-20260101000000-82c306560000": true, "v0.3": true,
 		"0.4.0-dev+de15b04e": false, "0.4.0": false, "v0.30.1": false, "1.0.0": false,

@@ -3,13 +3,13 @@ package migrate
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // A busy ActiveMQ can answer one pull with a message and then with "no message".
 func TestSurplusEmptyAnswerEndsNoBacklog(t *testing.T) {
-	b, ctx := start(t, broker.Config{}), testContext(t)
+	b, ctx := start(t, master.Config{}), testContext(t)
 	b.fill(queue("q"), 6)
 	conn := b.client("")
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue("q")})
@@ -44,7 +44,7 @@ func TestSurplusEmptyAnswerEndsNoBacklog(t *testing.T) {
 
 // ActiveMQ can keep a "no message" answer in a durable subscription, and send it first to the next consumer.
 func TestStaleEmptyAnswerHidesNoSubscriptionBacklog(t *testing.T) {
-	b, ctx := start(t, broker.Config{}), testContext(t)
+	b, ctx := start(t, master.Config{}), testContext(t)
 	b.pending("c", "s", "t")
 	b.fill(topic("t"), 1)
 	conn := b.client("c")

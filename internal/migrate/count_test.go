@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
 func TestActiveMQHoldsFewBytes(t *testing.T) {
 	const size = 300_000
-	from, ctx := start(t, broker.Config{}), testContext(t)
+	from, ctx := start(t, master.Config{}), testContext(t)
 	from.pending("a", "s", "large")
 	for range 20 {
 		from.send(text(topic("large"), strings.Repeat("x", size)))
@@ -29,7 +29,7 @@ func TestActiveMQHoldsFewBytes(t *testing.T) {
 }
 
 func TestSurveyReportsFullMemory(t *testing.T) {
-	from := start(t, broker.Config{}).screenMessages(func(m *wire.Message) string {
+	from := start(t, master.Config{}).screenMessages(func(m *wire.Message) string {
 		if m.Destination.Kind == wire.TypeTempQueue {
 			return "javax.jms.ResourceAllocationException"
 		}
@@ -48,7 +48,7 @@ func TestUnreadableQueueDoesNotStopTheOthers(t *testing.T) {
 		{Kind: access.Queue, Pattern: ">", Write: all, Admin: all},
 		{Kind: access.Queue, Pattern: "open", Read: all},
 	}}}
-	from, to := start(t, broker.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, broker.Config{Name: "new"})
+	from, to := start(t, master.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, master.Config{Name: "new"})
 	from.User, from.Password = "app", "pw"
 	from.send(text(queue("closed"), "1"), text(queue("open"), "2"))
 	o := Options{From: from.Broker, To: to.Broker}

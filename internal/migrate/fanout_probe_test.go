@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -41,10 +41,10 @@ func TestForbiddenSendIsNotFullMemory(t *testing.T) {
 	users := access.NewUsers()
 	users.Add("u", "pw", "g")
 	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Temp: &access.Entry{Admin: []string{"g"}, Write: []string{"other"}}}}
-	from := start(t, broker.Config{Access: func() *access.Guard { return guard }})
+	from := start(t, master.Config{Access: func() *access.Guard { return guard }})
 	from.Broker = Broker{URL: from.asActiveMQ("old").URL, User: "u", Password: "pw"}
 	var warning string
-	m := &mover{opt: &Options{Say: func(s string) { warning = s }}, from: from.client(""), to: start(t, broker.Config{}).client(""), plan: &Plan{}, records: &records{}}
+	m := &mover{opt: &Options{Say: func(s string) { warning = s }}, from: from.client(""), to: start(t, master.Config{}).client(""), plan: &Plan{}, records: &records{}}
 	if err := m.reportRemaining(testContext(t)); err != nil || len(m.plan.Left) > 0 || !strings.Contains(warning, "permission") {
 		t.Errorf("error %v, left %v, warning %q", err, m.plan.Left, warning)
 	}
@@ -52,7 +52,7 @@ func TestForbiddenSendIsNotFullMemory(t *testing.T) {
 
 // ActiveMQ's timeStampingBrokerPlugin gives a time to live to each sent message that has a timestamp.
 func TestDeadLetterAvoidsTimeStamping(t *testing.T) {
-	to, q := start(t, broker.Config{Name: "new"}), queue("ActiveMQ.DLQ")
+	to, q := start(t, master.Config{Name: "new"}), queue("ActiveMQ.DLQ")
 	to.Broker = to.asActiveMQ("new")
 	for reported, plugin := range map[int64]bool{2: false, 1000: true} {
 		w := &writer{conn: to.client(""), queue: q}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -38,10 +38,10 @@ func TestFilterDivertsOneMessage(t *testing.T) {
 func TestDestinationThatKeepsOnlySomeMessages(t *testing.T) {
 	for i := range 4 {
 		unmatched, noScheduler := i&1 != 0, i&2 != 0
-		rule := broker.Composite{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Unmatched: unmatched,
-			Forward: []broker.Forward{{Destination: message.Topics("t"), Selector: "JMSXDeliveryCount > 1"}}}
-		from := start(t, broker.Config{Name: "old", NoScheduler: noScheduler, Virtual: broker.Virtual{Composites: []broker.Composite{rule}}})
-		to := start(t, broker.Config{Name: "new"})
+		rule := master.Composite{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Unmatched: unmatched,
+			Forward: []master.Forward{{Destination: message.Topics("t"), Selector: "JMSXDeliveryCount > 1"}}}
+		from := start(t, master.Config{Name: "old", NoScheduler: noScheduler, Virtual: master.Virtual{Composites: []master.Composite{rule}}})
+		to := start(t, master.Config{Name: "new"})
 		from.fill(queue("q"), 1)
 		left := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left
 		if stayed := len(from.drain("q")) == 1; stayed != unmatched || stayed != (len(left) > 0) {
@@ -51,7 +51,7 @@ func TestDestinationThatKeepsOnlySomeMessages(t *testing.T) {
 }
 
 func TestDeadLettersLimitTheProbes(t *testing.T) {
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	to.Broker = to.withProbes(to.asActiveMQ("new"))
 	var samples []*wire.Message
 	for i := range 100 {
@@ -67,10 +67,10 @@ func TestDeadLettersLimitTheProbes(t *testing.T) {
 
 // A message without a probe can match a filter, or the selector of a virtual topic's queue.
 func TestSampledRouteIncludesTheWholeReach(t *testing.T) {
-	rules := broker.Virtual{Topics: []broker.VirtualTopic{broker.DefaultVirtualTopic()}, Composites: []broker.Composite{forwarding("q", "rare", "VirtualTopic.t")}}
+	rules := master.Virtual{Topics: []master.VirtualTopic{master.DefaultVirtualTopic()}, Composites: []master.Composite{forwarding("q", "rare", "VirtualTopic.t")}}
 	const copies = "Consumer.A.VirtualTopic.t"
 	for _, known := range []bool{true, false} {
-		from, to := start(t, broker.Config{Name: "old", Virtual: rules}), start(t, broker.Config{Name: "new"})
+		from, to := start(t, master.Config{Name: "old", Virtual: rules}), start(t, master.Config{Name: "new"})
 		to.drain(copies)
 		to.drain("Consumer.A.VirtualTopic.other")
 		m := &mover{opt: &Options{To: to.Broker}, plan: &Plan{}, from: from.client(""), to: to.client(""), prober: knowing(*queue("q"), &route{copies: map[wire.Destination]bool{}, sampled: true})}

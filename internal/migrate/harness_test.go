@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -25,7 +25,7 @@ type testBroker struct {
 	node *solo.Node
 }
 
-func start(t *testing.T, cfg broker.Config) *testBroker {
+func start(t *testing.T, cfg master.Config) *testBroker {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) {
@@ -36,7 +36,7 @@ func start(t *testing.T, cfg broker.Config) *testBroker {
 
 // startBrokers starts an old broker and a new broker.
 func startBrokers(t *testing.T) (from, to *testBroker, o Options) {
-	from, to = start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
+	from, to = start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new"})
 	return from, to, Options{From: from.Broker, To: to.Broker}
 }
 

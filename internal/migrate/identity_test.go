@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -60,7 +60,7 @@ func TestIDsInReverseMove(t *testing.T) {
 		old.send(moved)
 		move(t, o)
 		cluster.send(native, text(queue("archive"), "copy"))
-		if _, err := cluster.node.Broker.Copy(testContext(t), "archive", broker.Selection{}, message.Destination{Kind: message.Queue, Name: "q"}); err != nil {
+		if _, err := cluster.node.Broker.Copy(testContext(t), "archive", master.Selection{}, message.Destination{Kind: message.Queue, Name: "q"}); err != nil {
 			t.Fatal(err)
 		}
 		move(t, Options{From: o.To, To: o.From})
@@ -304,7 +304,7 @@ func TestIDReusedInTwoInterruptedRuns(t *testing.T) {
 
 // A recent ActiveMQ forms a job id from the producer's id and its own counter, so it can equal the id of another message.
 func TestJobIDIsNoMessageID(t *testing.T) {
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	m := &mover{opt: &Options{}, from: to.client(""), to: to.client("")}
 	staged := &wire.MessageDispatch{Message: m.to.assignID(text(stagingQueue, "job"))}
 	staged.Message.OriginalDestination = queue("q")

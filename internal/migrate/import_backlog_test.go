@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -31,7 +31,7 @@ func TestImportKeepsOwedCronRuns(t *testing.T) {
 		"future later run":  {content.Job{Next: at(1), Delay: 2 * hour, OnTime: true}, ""},
 	} {
 		c.ID, c.Cron = "j", yearlyCron
-		to := start(t, broker.Config{Now: func() time.Time { return now }})
+		to := start(t, master.Config{Now: func() time.Time { return now }})
 		to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "m")}, Jobs: []content.Job{c.Job}})
 		got, crons := "", 0
 		for _, j := range to.jobs() {
@@ -49,7 +49,7 @@ func TestImportKeepsOwedCronRuns(t *testing.T) {
 
 // The broker has had the job since the first import, and has delivered the run itself.
 func TestLaterImportOwesNoCronRun(t *testing.T) {
-	to, m := start(t, broker.Config{}), text(queue("q"), "m")
+	to, m := start(t, master.Config{}), text(queue("q"), "m")
 	for _, next := range []time.Duration{time.Hour, -time.Hour} {
 		to.importTwice(&content.Store{Reader: listStore{m}, Jobs: []content.Job{{ID: "j", Cron: yearlyCron, Next: time.Now().Add(next).UnixMilli()}}})
 	}
@@ -61,7 +61,7 @@ func TestLaterImportOwesNoCronRun(t *testing.T) {
 // A salvaged store has the ledger of an import that created its subscription.
 func TestSalvagedLedgerHidesNothing(t *testing.T) {
 	sub := &content.Backlog{Client: "app", Name: "s", Topic: "t"}
-	old := start(t, broker.Config{})
+	old := start(t, master.Config{})
 	old.importTwice(&content.Store{Backlogs: []*content.Backlog{sub}})
 	messages, ledger := listStore{text(topic("t"), "job")}, &content.Backlog{Queue: Ledger}
 	for _, d := range old.consumeAll(old.client(""), &wire.ConsumerInfo{Destination: ledgerQueue}) {
@@ -78,7 +78,7 @@ func TestSalvagedLedgerHidesNothing(t *testing.T) {
 		}
 	}
 
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	app := to.client("app")
 	if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{salvaged(nil, ledger, sub)}}); err != nil || results[0].Complete() {
 		t.Fatalf("while the application is connected: %+v, %v", results, err)
@@ -87,7 +87,7 @@ func TestSalvagedLedgerHidesNothing(t *testing.T) {
 	to.importTwice(salvaged(nil, ledger, sub))
 	wantSubscription(to)
 
-	to = start(t, broker.Config{})
+	to = start(t, master.Config{})
 	to.importTwice(salvaged(nil, ledger))
 	to.importTwice(salvaged([]content.Job{{ID: "j", Next: time.Now().Add(time.Hour).UnixMilli()}}, ledger, sub))
 	wantSubscription(to)
@@ -96,7 +96,7 @@ func TestSalvagedLedgerHidesNothing(t *testing.T) {
 // Its client may have ended the subscription, which would then grow.
 func TestSalvageCreatesNoOptionalTarget(t *testing.T) {
 	for _, advisories := range []bool{true, false} {
-		to := start(t, broker.Config{NoAdvisories: !advisories})
+		to := start(t, master.Config{NoAdvisories: !advisories})
 		old := &content.Store{Format: "Quorate", After: 1, Backlogs: []*content.Backlog{
 			{Client: "c", Name: "AT_LEAST_ONCE:t", Topic: "t", IfPresent: true},
 			{Queue: "Consumer.c:AT_LEAST_ONCE.VirtualTopic.t", IfPresent: true},
@@ -114,7 +114,7 @@ func TestSalvageCreatesNoOptionalTarget(t *testing.T) {
 
 // Another former node may have delivered the job.
 func TestOverdueSalvagedJobIsFlagged(t *testing.T) {
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	to.importTwice(&content.Store{Format: "Quorate", Reader: listStore{text(queue("q"), "m")}, Jobs: []content.Job{{ID: "j", Next: 1}}})
 	for ctx := testContext(t); len(to.jobs()) > 0 && ctx.Err() == nil; {
 		runtime.Gosched()
@@ -138,7 +138,7 @@ func TestImportFlagsASubscriptionsSecondCopy(t *testing.T) {
 		"branch":  {Backlogs: []*content.Backlog{{Target: sub}}, Branches: []*content.Branch{branch}},
 	} {
 		old.Reader = listStore{first, &second}
-		to := start(t, broker.Config{})
+		to := start(t, master.Config{})
 		to.importTwice(old)
 		app := to.client("app")
 		if old.Branches != nil {
@@ -158,7 +158,7 @@ func TestImportFlagsTheBacklogOfAnExistingSubscription(t *testing.T) {
 	for _, exists := range []bool{false, true} {
 		m := text(topic("t"), "m")
 		m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: 1}
-		old, to := subscriptionStore(m), start(t, broker.Config{})
+		old, to := subscriptionStore(m), start(t, master.Config{})
 		client, subscription := to.client("c"), &wire.ConsumerInfo{Destination: topic(old.Backlogs[0].Topic), SubscriptionName: "s"}
 		if exists {
 			to.consumeAll(client, subscription)

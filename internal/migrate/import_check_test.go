@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -72,7 +72,7 @@ func TestMigrationRefusesImportedMessages(t *testing.T) {
 
 func TestImportOfQueuesThatNoApplicationOwns(t *testing.T) {
 	t.Parallel()
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	var warnings []string
 	results, err := Import(testContext(t), ImportOptions{To: to.Broker, Say: func(text string) { warnings = append(warnings, text) },
 		Stores: []*content.Store{{Reader: listStore{text(recordQueue, "")}, Backlogs: []*content.Backlog{
@@ -94,7 +94,7 @@ func TestImportOfQueuesThatNoApplicationOwns(t *testing.T) {
 func TestImportOfWildcardQueues(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]bool{"Consumer.a.VirtualTopic.>": true, "orders.*": true, "a,b": false} {
-		to := start(t, broker.Config{})
+		to := start(t, master.Config{})
 		results, err := Import(testContext(t), ImportOptions{To: to.Broker, Say: func(string) {},
 			Stores: []*content.Store{{Reader: listStore{text(queue(name), "1")}, Backlogs: []*content.Backlog{{Queue: name, Messages: []content.Ref{{}}}}}}})
 		if err != nil || results[0].Complete() != want {
@@ -109,7 +109,7 @@ func TestImportOfWildcardQueues(t *testing.T) {
 // In ActiveMQ 5.15.3, the job id is the message id, which an AMQP sender can reuse. Each machine has its own scheduler.
 func TestImportOfJobsWithAReusedMessageID(t *testing.T) {
 	t.Parallel()
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	o := ImportOptions{To: to.Broker}
 	for i := range int64(2) {
 		m := text(queue("later"), "reminder")
@@ -127,7 +127,7 @@ func TestImportOfJobsWithAReusedMessageID(t *testing.T) {
 // The counter in a job id starts again with each start of ActiveMQ, and a failover: producer keeps its id.
 func TestImportOfJobsWithAReusedCounter(t *testing.T) {
 	t.Parallel()
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	for i, m := range []struct {
 		body string
 		sent int64
@@ -192,7 +192,7 @@ func TestTopicThatActiveMQWouldTrimIsNotOpened(t *testing.T) {
 
 func TestMessagesOfApplicationsAreNoRecords(t *testing.T) {
 	t.Parallel()
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	for _, d := range []*wire.Destination{recordQueue, ledgerQueue} {
 		to.send(&wire.Message{Kind: wire.TypeBytesMessage, Destination: d, Persistent: true, Content: []byte("stray")})
 	}
@@ -223,7 +223,7 @@ func TestImportWarnsThatLevelDBLacksNoLocal(t *testing.T) {
 		s := &content.Store{Format: format, OldSubscriptions: format == "old KahaDB", Reader: listStore{text(topic("t"), "1")},
 			Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}}}}}
 		said := ""
-		_, err := Import(testContext(t), ImportOptions{To: start(t, broker.Config{}).Broker, Stores: []*content.Store{s}, Say: func(text string) { said += text }})
+		_, err := Import(testContext(t), ImportOptions{To: start(t, master.Config{}).Broker, Stores: []*content.Store{s}, Say: func(text string) { said += text }})
 		if err != nil || strings.Contains(said, "noLocal") != want {
 			t.Errorf("%s: %v, warnings %q", format, err, said)
 		}
@@ -233,7 +233,7 @@ func TestImportWarnsThatLevelDBLacksNoLocal(t *testing.T) {
 // A composite queue may lead to the subscription.
 func TestSalvagedJobWaitsOnlyForAChangedSubscription(t *testing.T) {
 	for current, waits := range map[string]bool{"t": false, "other": true} {
-		to := start(t, broker.Config{})
+		to := start(t, master.Config{})
 		to.pending("c", "s", current)
 		to.client("c")
 		store := &content.Store{Format: "Quorate", Reader: listStore{text(queue("q"), "0")}, Jobs: []content.Job{{ID: "j"}},
@@ -256,7 +256,7 @@ func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
 		"selector of the user": {Client: "c", Name: "s", Topic: "t", Selector: "JMSXUserID = 'ann'"},
 		"selector of the mode": {Client: "c", Name: "s", Topic: "t", Selector: "JMSDeliveryMode = 'NON_PERSISTENT'"},
 	} {
-		to := start(t, broker.Config{Virtual: broker.Virtual{Composites: []broker.Composite{forwarding("q", "", "t")}}})
+		to := start(t, master.Config{Virtual: master.Virtual{Composites: []master.Composite{forwarding("q", "", "t")}}})
 		if target.Queue != "" {
 			to.consume(target.Queue, "JMSXUserID = 'ann'")
 		}
@@ -278,12 +278,12 @@ func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
 // A migration consumes without a selector, and an import selects the messages of an XA branch.
 func TestSelectorCacheIgnoresTheCommands(t *testing.T) {
 	const name, own = "Consumer.A.VirtualTopic.t", "region = 'eu'"
-	cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: true}}
-	cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+	cfg := master.Config{Name: "old", SelectorCache: master.SelectorCache{Enabled: true}}
+	cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
 	cfg.Virtual.Topics[0].SelectorAware = true
 	b := start(t, cfg)
 	b.consumeAll(b.client(""), &wire.ConsumerInfo{Destination: queue(name), Selector: own})
-	move(t, Options{From: b.Broker, To: start(t, broker.Config{Name: "new"}).Broker})
+	move(t, Options{From: b.Broker, To: start(t, master.Config{Name: "new"}).Broker})
 	stores := ackAndSend(wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"})
 	stores[0].Branches[0].Acks[0].Queue = name
 	b.importTwice(stores[0])
@@ -297,9 +297,9 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 	for _, name := range []string{"exclusive", "no priorities", "group", "long selector"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := broker.DefaultPolicy()
+			p := master.DefaultPolicy()
 			p.UseConsumerPriority = name != "no priorities"
-			to, ctx := start(t, broker.Config{Name: "new", Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}), testContext(t)
+			to, ctx := start(t, master.Config{Name: "new", Policies: master.Policies{Default: &master.Entry{Policy: p}}}), testContext(t)
 			app, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("w"), PrefetchSize: 9, Exclusive: name == "exclusive"})
 			if err != nil {
 				t.Fatal(err)
@@ -332,7 +332,7 @@ func TestImportOfABridgeToTheTarget(t *testing.T) {
 	// kept is the number of imported bridge subscriptions, without and with a backlog.
 	for client, kept := range map[string][2]int{"NC_new_inbound_old": {0, 0}, "n_new_inbound": {0, 0}, "NC_hub_inbound_new": {1, 1}, "NC_new_inbound_new": {1, 0}, "NC_dr_new_inbound_old": {1, 0}} {
 		for n := range 2 {
-			to := start(t, broker.Config{Name: "new"})
+			to := start(t, master.Config{Name: "new"})
 			to.pending("c", "s", "t")
 			s := &content.Store{Reader: listStore{text(topic("t"), "1")}, Backlogs: []*content.Backlog{
 				{Client: client, Name: "NC-DS_new_t", Topic: "t", Messages: make([]content.Ref, n)},
@@ -357,7 +357,7 @@ func TestImportOfABridgeToTheTarget(t *testing.T) {
 
 func TestSurveyWarnsOfLevelDB(t *testing.T) {
 	t.Parallel()
-	from := start(t, broker.Config{})
+	from := start(t, master.Config{})
 	for _, subscribed := range []bool{false, true} {
 		if subscribed {
 			from.pending("c", "s", "t")
@@ -382,7 +382,7 @@ func TestRefusedBranchImportsNothing(t *testing.T) {
 			{Acks: []content.Operation{received}, Sends: []content.Operation{refused}},
 			{Acks: []content.Operation{received, refused}},
 		} {
-			to := start(t, broker.Config{Name: "new", Limits: broker.Limits{MessageSize: 50_000}})
+			to := start(t, master.Config{Name: "new", Limits: master.Limits{MessageSize: 50_000}})
 			to.pending("c", "s", "other")
 			b.ID = wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g"}
 			s := &content.Store{Reader: listStore{text(queue("in"), "0"), text(queue("out"), strings.Repeat("x", 100_000))}, Branches: []*content.Branch{b}}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -81,7 +81,7 @@ func TestImportAfterAnInterruptedSubscription(t *testing.T) {
 	}
 	store := &content.Store{Reader: listStore{moved, text(topic("t"), "1")},
 		Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}, {Position: 1}}}}}
-	for _, b := range []*testBroker{to, start(t, broker.Config{Name: "without a migration"})} {
+	for _, b := range []*testBroker{to, start(t, master.Config{Name: "without a migration"})} {
 		b.importTwice(store)
 		b.expectPending("c", "s", "t", "0", "1")
 	}
@@ -203,7 +203,7 @@ func TestImportAfterInterruptedJobs(t *testing.T) {
 // ActiveMQ has replaced all journal files since the backup, so the two copies have none in common.
 func TestImportOfAMuchOlderBackup(t *testing.T) {
 	t.Parallel()
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	copyAt := func(file int64) *content.Store {
 		return &content.Store{Format: "KahaDB", Reader: listStore{text(queue("q"), "m")},
 			Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}}}},
@@ -224,13 +224,13 @@ func TestImportOfJobs(t *testing.T) {
 	}
 	store.Jobs[0].Repeat = 100
 	for _, c := range []struct {
-		cfg     broker.Config
+		cfg     master.Config
 		want    int
 		problem string
 	}{
-		{broker.Config{NoAdvisories: true}, 4, ""},
-		{broker.Config{NoAdvisories: true, NoScheduler: true}, 0, "schedulerSupport is off"},
-		{broker.Config{MaxRepeat: 10}, 3, "to queue://a"},
+		{master.Config{NoAdvisories: true}, 4, ""},
+		{master.Config{NoAdvisories: true, NoScheduler: true}, 0, "schedulerSupport is off"},
+		{master.Config{MaxRepeat: 10}, 3, "to queue://a"},
 	} {
 		to := start(t, c.cfg)
 		for range 2 {
@@ -252,7 +252,7 @@ func TestImportOfJobs(t *testing.T) {
 func TestJobsAreImportedAfterAllSubscriptions(t *testing.T) {
 	jobs := &content.Store{Reader: listStore{text(topic("news"), "job", wire.Property{Name: propDelay, Value: int64(1)})}, Jobs: []content.Job{{ID: "a", Next: 1}}}
 	main := &content.Store{Backlogs: []*content.Backlog{{Client: "app", Name: "s", Topic: "news"}}}
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	app := to.client("app")
 	for _, complete := range []bool{false, true} {
 		results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{jobs, main}})
@@ -264,7 +264,7 @@ func TestJobsAreImportedAfterAllSubscriptions(t *testing.T) {
 }
 
 func TestImportKeepsThePathOfABridgeBacklog(t *testing.T) {
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	m := text(topic("t"), "1")
 	m.BrokerPath = []*wire.BrokerID{{Value: "east"}}
 	store := &content.Store{Reader: listStore{m}, Backlogs: []*content.Backlog{
@@ -280,7 +280,7 @@ func TestImportKeepsThePathOfABridgeBacklog(t *testing.T) {
 
 // An operator commits the branch that an interrupted import has prepared.
 func TestBranchEndedBetweenTwoImports(t *testing.T) {
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	xid := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	o := ImportOptions{To: to.Broker, Stores: []*content.Store{{Reader: listStore{text(queue("q"), "m")},
 		Branches: []*content.Branch{{ID: xid, Sends: []content.Operation{{Queue: "q"}}}}}}}
@@ -296,7 +296,7 @@ func TestBranchEndedBetweenTwoImports(t *testing.T) {
 
 // A connection breaks while the import replays a prepared branch.
 func TestImportRepeatsAnInterruptedBranch(t *testing.T) {
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	w, x := content.Target{Queue: "w"}, wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	store := &content.Store{Reader: &cuttingStore{listStore: listStore{text(queue("w"), "acked"), text(queue("w"), "sent")}, cut: to.node.Cut},
 		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Target: w}}, Sends: []content.Operation{{Target: w, Message: content.Ref{Position: 1}}}}}}
@@ -334,7 +334,7 @@ func ackAndSend(x wire.XATransactionID) []*content.Store {
 
 // Each import that cannot complete a branch rolls its acknowledgement back. No consumer has failed.
 func TestRefusedBranchCountsNoFailedDelivery(t *testing.T) {
-	to, x := start(t, broker.Config{Name: "new"}), wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	to, x := start(t, master.Config{Name: "new"}), wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	o := ImportOptions{To: to.Broker, Stores: ackAndSend(x)}
 	app := to.client("app")
 	for range 7 {
@@ -362,7 +362,7 @@ func TestRefusedBranchCountsNoFailedDelivery(t *testing.T) {
 func TestTornBranchImportsItsAcknowledgedMessageOnce(t *testing.T) {
 	for _, target := range []content.Target{{Queue: "w"}, {Client: "app", Name: "s", Topic: "t"}} {
 		t.Run(target.String(), func(t *testing.T) {
-			to := start(t, broker.Config{Name: "new"})
+			to := start(t, master.Config{Name: "new"})
 			x := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 			acked, info := text(queue("w"), "acked"), &wire.ConsumerInfo{Destination: queue("w")}
 			if target.Queue == "" {
@@ -397,9 +397,9 @@ func TestTornBranchImportsItsAcknowledgedMessageOnce(t *testing.T) {
 // The first import is refused because an application is connected. The second must complete the branch.
 func TestRepeatedBranchInAPriorityQueue(t *testing.T) {
 	t.Parallel()
-	p := broker.DefaultPolicy()
+	p := master.DefaultPolicy()
 	p.Prioritized = true
-	to := start(t, broker.Config{Name: "new", Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "w", Policy: p}}}})
+	to := start(t, master.Config{Name: "new", Policies: master.Policies{Entries: []master.Entry{{Pattern: "w", Policy: p}}}})
 	high := text(queue("w"), "high")
 	high.Priority = 9
 	stores := ackAndSend(wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"})
@@ -424,7 +424,7 @@ func importAfterARefusal(t *testing.T, to *testBroker, stores []*content.Store) 
 // An AMQP sender has given two messages one JMSMessageID. A branch has acknowledged one of them.
 func TestBranchAcknowledgesItsOwnMessage(t *testing.T) {
 	t.Parallel()
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	var all listStore
 	for i, body := range []string{"consumed", "pending"} {
 		m := text(queue("w"), body)
@@ -471,7 +471,7 @@ func TestImportOfAnIDInABranchAndItsQueue(t *testing.T) {
 
 // A Java consumer would dead-letter the second delivery of one identity.
 func TestImportedCronRepetitionsDiffer(t *testing.T) {
-	to := start(t, broker.Config{Now: time.Now})
+	to := start(t, master.Config{Now: time.Now})
 	to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "m")}, Jobs: []content.Job{{ID: "ID:h-1-2-3:1"}, {ID: "ID:h-1-2-3:2"}}})
 	r, err := to.client("").subscribe(testContext(t), &wire.ConsumerInfo{Destination: queue("q"), PrefetchSize: 2})
 	var got [2]*wire.MessageDispatch
@@ -532,7 +532,7 @@ func TestOutdatedRecordsLoseNoJob(t *testing.T) {
 		if err := from.client("").sendJobRequest(testContext(t), "REMOVE", from.jobs()[2]); err != nil {
 			t.Fatal(err)
 		}
-		to := start(t, broker.Config{Name: "new"})
+		to := start(t, master.Config{Name: "new"})
 		salvage := ImportOptions{To: to.Broker, Stores: lost.takeMigration()}
 		records := salvage.Stores[0].Backlogs[0]
 		records.Messages = records.Messages[:2] // the latest job is staged first
@@ -579,7 +579,7 @@ func TestStagedJobsWaitForAChangedSubscription(t *testing.T) {
 // The committed job has the same number at both brokers, which also have the same name.
 func TestSalvageKeepsTheMissedRunOfACommittedJob(t *testing.T) {
 	now := time.Now()
-	from, to := start(t, broker.Config{Name: "b"}), start(t, broker.Config{Name: "b", Now: func() time.Time { return now }})
+	from, to := start(t, master.Config{Name: "b"}), start(t, master.Config{Name: "b", Now: func() time.Time { return now }})
 	staged := text(stagingQueue, "job", wire.Property{Name: propJob, Value: "ID:job-1"}, wire.Property{Name: propCron, Value: yearlyCron},
 		wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()})
 	staged.OriginalDestination = queue("q")

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -40,7 +40,7 @@ func sizedStore(sizes ...int) []*content.Store {
 func TestImportBelowASmallTransactionLimit(t *testing.T) {
 	t.Parallel()
 	const size = 400 << 10
-	var cfg broker.Config
+	var cfg master.Config
 	cfg.Limits.MessageSize, cfg.Limits.Transaction = 512<<10, 1<<20
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(size, size, size, size, size)}
 	mustImport(t, o)
@@ -54,7 +54,7 @@ func TestImportBelowASmallTransactionLimit(t *testing.T) {
 
 func TestImportStopsAtAnOversizedMessage(t *testing.T) {
 	t.Parallel()
-	var cfg broker.Config
+	var cfg master.Config
 	cfg.Limits.MessageSize = 64 << 10
 	expectStopAtFourth(t, cfg, sizedStore(1, 1, 1, 128<<10, 1))
 }
@@ -72,12 +72,12 @@ func TestImportStopsAtAnOversizedHeader(t *testing.T) {
 				m.Properties = properties
 			}
 		}}
-		expectStopAtFourth(t, broker.Config{}, stores)
+		expectStopAtFourth(t, master.Config{}, stores)
 	}
 }
 
 // expectStopAtFourth checks that two runs import the first three messages once, and name the fourth.
-func expectStopAtFourth(t *testing.T, cfg broker.Config, stores []*content.Store) {
+func expectStopAtFourth(t *testing.T, cfg master.Config, stores []*content.Store) {
 	t.Helper()
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: stores}
 	for _, want := range []string{"1 2 3", ""} {
@@ -96,7 +96,7 @@ func expectStopAtFourth(t *testing.T, cfg broker.Config, stores []*content.Store
 
 func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1, 1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})}, Stores: sizedStore(1, 1)}
 	o.Stores[0].Backlogs = append(o.Stores[0].Backlogs, &content.Backlog{Queue: "empty"})
 	mustImport(t, o)
 
@@ -118,7 +118,7 @@ func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 
 func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})}, Stores: sizedStore(1)}
 	_, err := migrate.Import(t.Context(), o.Interrupted(func(string) error {
 		c := oldstore.ConnectAsMigration(t, o.To.URL)
 		defer c.Close()
@@ -134,7 +134,7 @@ func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
 // import's ledger queue.
 func TestWildcardConsumersSkipTheLedger(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1, 1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})}, Stores: sizedStore(1, 1)}
 	all := wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: ">"}}
 	c := oldstore.Connect(t, o.To.URL, "")
 	defer c.Close()
@@ -155,9 +155,9 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 		messages, bytes int64
 		problem         string
 	}{{2, 0, "maxQueueMessages of 2"}, {0, 25_000, "maxQueueBytes of 25000"}, {3, 40_000, ""}} {
-		p := broker.DefaultPolicy()
-		p.Overflow, p.QueueMessages, p.QueueBytes = broker.OverflowDropOldest, c.messages, c.bytes
-		cfg := broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}
+		p := master.DefaultPolicy()
+		p.Overflow, p.QueueMessages, p.QueueBytes = master.OverflowDropOldest, c.messages, c.bytes
+		cfg := master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}}
 		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(10_000, 10_000, 10_000)}
 		for range 3 { // the ledger outgrows the limit, which must not apply to it
 			results, err := migrate.Import(t.Context(), o)
@@ -178,7 +178,7 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 // branch with the same XA id for its own.
 func TestInterruptedImportOfBranchesWithEqualIDs(t *testing.T) {
 	t.Parallel()
-	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
+	to := migrate.Broker{URL: oldstore.Target(t, master.Config{})}
 	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	sending := func(number int64) migrate.ImportOptions {
 		sends := []content.Operation{{Queue: "orders", Message: content.Ref{Position: number}}}
@@ -206,7 +206,7 @@ func TestInterruptedImportOfBranchesWithEqualIDs(t *testing.T) {
 
 func TestImportOfBranchesWithEqualIDs(t *testing.T) {
 	t.Parallel()
-	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
+	to := migrate.Broker{URL: oldstore.Target(t, master.Config{})}
 	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	sending := func(number int64) migrate.ImportOptions {
 		sends := []content.Operation{{Queue: "orders", Message: content.Ref{Position: number}}}
@@ -231,7 +231,7 @@ func TestImportOfBranchesWithEqualIDs(t *testing.T) {
 
 func TestImportStopsAtAFullStore(t *testing.T) {
 	t.Parallel()
-	cfg := broker.Config{Room: func() broker.FreeSpace { return broker.FreeSpace{Store: 1 << 20, Temp: 1 << 30} }}
+	cfg := master.Config{Room: func() master.FreeSpace { return master.FreeSpace{Store: 1 << 20, Temp: 1 << 30} }}
 	cfg.Limits.SendTimeout = time.Millisecond
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(4 << 20)}
 	if _, err := migrate.Import(t.Context(), o); err == nil || !strings.Contains(err.Error(), "raise its storeUsage") {
@@ -243,7 +243,7 @@ func TestImportIntoSubscriptionsWithConditions(t *testing.T) {
 	t.Parallel()
 	target := audit
 	target.Selector, target.NoLocal = "JMSXUserID = 'alice'", true
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{UserIDs: true})}, Stores: []*content.Store{{
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{UserIDs: true})}, Stores: []*content.Store{{
 		Reader:   editedStore{numberedStore{newsTopic}, func(_ int64, m *wire.Message) { m.UserID, m.GroupID, m.GroupSequence = "alice", "g", -1 }},
 		Backlogs: []*content.Backlog{{Target: target, Messages: refs(1, 2)}}}}}
 	mustImport(t, o)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate"
 	"github.com/quorate/quorate/internal/migrate/amqstore"
@@ -35,7 +35,7 @@ func openRecorded(t *testing.T, name string) (o migrate.ImportOptions, data, inv
 			}
 		}
 	}
-	return migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: source.Stores}, data, inventory
+	return migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})}, Stores: source.Stores}, data, inventory
 }
 
 // mustImport runs an import that must be complete, and returns its totals.
@@ -98,7 +98,7 @@ func TestImportKeepsTheTimesOfJobs(t *testing.T) {
 	const decades = 50 * 365 * 86_400_000 // the workload's delay and period
 	for _, name := range []string{"kahadb-6.1.8-stop", "kahadb-5.15.3-kill"} {
 		o, _, _ := openRecorded(t, name)
-		o.To.URL = oldstore.Target(t, broker.Config{Now: time.Now}) // the import computes the delays from the real time
+		o.To.URL = oldstore.Target(t, master.Config{Now: time.Now}) // the import computes the delays from the real time
 		mustImport(t, o)
 		c := oldstore.Connect(t, o.To.URL, "")
 		var got []string
@@ -170,7 +170,7 @@ func drain(t *testing.T, url, client string, info wire.ConsumerInfo) string {
 
 func TestImportOfAnotherReplica(t *testing.T) {
 	t.Parallel()
-	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
+	to := migrate.Broker{URL: oldstore.Target(t, master.Config{})}
 	written := func(checksum int64, stores []*content.Store) []*content.Store {
 		stores[0].Lineage.Tail = []content.Mark{{1100, checksum}}
 		return stores
@@ -206,7 +206,7 @@ func TestImportOfAnotherReplica(t *testing.T) {
 
 func TestImportLeavesSubscriptionsOfApplicationsAlone(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})},
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})},
 		Stores: []*content.Store{{Reader: numberedStore{newsTopic}, Backlogs: []*content.Backlog{{Target: audit, Messages: refs(1, 2)}}}}}
 	refused := func(reason string) {
 		t.Helper()
@@ -261,7 +261,7 @@ func TestImportOfABranchThatAcknowledges(t *testing.T) {
 		for n := range c.acks {
 			b.Acks, want = append(b.Acks, content.Operation{Target: c.target, Message: content.Ref{Position: n + 1}}), append(want, fmt.Sprint(n+1))
 		}
-		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: []*content.Store{{Reader: producerStore{numberedStore{*c.from.Destination}, producer},
+		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})}, Stores: []*content.Store{{Reader: producerStore{numberedStore{*c.from.Destination}, producer},
 			Branches: []*content.Branch{b}, Backlogs: []*content.Backlog{{Target: c.target, Messages: refs(5000)}}}}}
 		mustImport(t, o)
 		if got := drain(t, o.To.URL, "app", c.from); got != "5000" {
@@ -281,7 +281,7 @@ func TestImportReportsMessagesThatAnImportedBranchLacks(t *testing.T) {
 	t.Parallel()
 	for problem, interrupted := range map[string]error{"ID:old": nil, "another prepared branch": errors.New("interrupted")} {
 		b := &content.Branch{ID: wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}}
-		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})},
+		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})},
 			Stores: []*content.Store{{Reader: numberedStore{ordersQueue}, Branches: []*content.Branch{b}}}}
 		b.Sends = []content.Operation{{Queue: "orders", Message: content.Ref{Position: 1}}}
 		if _, err := migrate.Import(t.Context(), o.Interrupted(func(string) error { return interrupted })); !errors.Is(err, interrupted) {
@@ -300,7 +300,7 @@ func TestImportOfABranchThatHasReceivedARejectedMessage(t *testing.T) {
 	target := audit
 	target.Selector = "1 / 0 > 1"
 	b := &content.Branch{ID: wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}, Acks: []content.Operation{{Target: target, Message: content.Ref{Position: 1}}}}
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: []*content.Store{{Reader: numberedStore{newsTopic}, Branches: []*content.Branch{b}}}}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, master.Config{})}, Stores: []*content.Store{{Reader: numberedStore{newsTopic}, Branches: []*content.Branch{b}}}}
 	if err := o.Stores[0].Verify(t.Context(), true, false); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 )
@@ -98,13 +98,13 @@ func TestMergeOfDifferentOrders(t *testing.T) {
 func TestJobBecomesDueAfterSurvey(t *testing.T) {
 	var surveyed atomic.Bool
 	began := time.Now()
-	from := start(t, broker.Config{Name: "old", Now: func() time.Time {
+	from := start(t, master.Config{Name: "old", Now: func() time.Time {
 		if surveyed.Load() {
 			return time.Now()
 		}
 		return began // the job cannot become due yet
 	}})
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	o := Options{From: from.Broker, To: to.Broker}
 	from.send(text(queue("empty"), "0"))
 	from.drain("empty")
@@ -164,10 +164,10 @@ func TestJobBecomesDueDuringMove(t *testing.T) {
 // The delivery of a daily job waits for space in its queue, which the migration then empties.
 func TestOverdueDeliveryOfRepeatingJobArrives(t *testing.T) {
 	t.Parallel()
-	full := broker.DefaultPolicy()
+	full := master.DefaultPolicy()
 	full.QueueMessages = 1
-	from := start(t, broker.Config{Name: "old", Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "q", Policy: full}}}})
-	to := start(t, broker.Config{Name: "new"})
+	from := start(t, master.Config{Name: "old", Policies: master.Policies{Entries: []master.Entry{{Pattern: "q", Policy: full}}}})
+	to := start(t, master.Config{Name: "new"})
 	from.send(text(queue("q"), "0"))
 	from.send(text(queue("q"), "1", wire.Property{Name: propDelay, Value: int64(1)},
 		wire.Property{Name: propPeriod, Value: int64(86_400_000)}, wire.Property{Name: propRepeat, Value: int32(2)}))
@@ -206,7 +206,7 @@ func TestLatestJobMovesFirst(t *testing.T) {
 // Scheduled messages do not move to a broker without a scheduler, which would deliver them
 // immediately.
 func TestNoScheduler(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", NoScheduler: true})
 	from.sendScheduled(1)
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); len(p.Left) != 1 || p.Left[0].Place != "scheduled messages" {
 		t.Errorf("Plan.Left = %v", p.Left)
@@ -224,7 +224,7 @@ func TestStagedJobsOfAnotherBroker(t *testing.T) {
 	if !runUntilKilled(t, o, "held", 1) {
 		t.Fatal("the run was not interrupted")
 	}
-	other := start(t, broker.Config{Name: "other"})
+	other := start(t, master.Config{Name: "other"})
 	if _, err := Run(testContext(t), Options{From: other.Broker, To: to.Broker}); err == nil || !strings.Contains(err.Error(), "finish that migration first") {
 		t.Errorf("migration from another broker: %v", err)
 	}
@@ -322,8 +322,8 @@ func runUntilWarning(t *testing.T, o Options, warning string) {
 // A migration's progress records and staged jobs do not expire, even if the new broker overwrites
 // timestamps and sets a short time to live.
 func TestStampingBroker(t *testing.T) {
-	from := start(t, broker.Config{Name: "old"})
-	to := start(t, broker.Config{Name: "new", Stamp: broker.Stamp{On: true, ZeroTTL: time.Millisecond}})
+	from := start(t, master.Config{Name: "old"})
+	to := start(t, master.Config{Name: "new", Stamp: master.Stamp{On: true, ZeroTTL: time.Millisecond}})
 	o := Options{From: from.Broker, To: to.Broker}
 	from.fill(queue("q"), 10)
 	if !runUntilKilled(t, o, "sent", 1) {
@@ -431,7 +431,7 @@ func TestJobBecomesDueDuringInterruption(t *testing.T) {
 }
 
 func TestSurveyReconnects(t *testing.T) {
-	from := start(t, broker.Config{Name: "old"})
+	from := start(t, master.Config{Name: "old"})
 	from.fill(queue("q"), 2)
 	var first atomic.Pointer[net.Conn]
 	address := from.node.Serve(func(ctx context.Context, conn net.Conn) {

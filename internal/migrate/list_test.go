@@ -3,7 +3,7 @@ package migrate
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
 
@@ -19,7 +19,7 @@ func TestMembersOfAListQueueAreCreated(t *testing.T) {
 			return (&mover{to: to.client("")}).createQueue(testContext(t), &brokerState{}, list)
 		},
 	} {
-		to := start(t, broker.Config{})
+		to := start(t, master.Config{})
 		if err := create(to); err != nil {
 			t.Fatal(name, err)
 		}
@@ -33,7 +33,7 @@ func TestMembersOfAListQueueAreCreated(t *testing.T) {
 }
 
 func TestListQueueDoesNotCountItsMembers(t *testing.T) {
-	from := start(t, broker.Config{})
+	from := start(t, master.Config{})
 	from.fill(queue("b"), 2)
 	q := Queue{Name: "a,queue://b"}
 	if err := from.client("").countQueue(testContext(t), &q); err != nil || q.Messages != 0 {

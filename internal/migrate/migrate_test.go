@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -292,7 +292,7 @@ func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
 
 func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
 	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "billing_outbound": false, "NC_hub_inbound_old": true, "source_outbound": true} {
-		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
+		from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new"})
 		read := func(at *testBroker) []*wire.MessageDispatch {
 			app := at.client("app")
 			defer app.disconnect()
@@ -408,9 +408,9 @@ func TestDefinitionIsComparedAsStored(t *testing.T) {
 
 // The new broker refuses one message. The other messages of its batch must stay as they are, however many passes follow.
 func TestRefusedQueueKeepsItsDeliveryCounts(t *testing.T) {
-	cfg := broker.Config{Name: "new"}
+	cfg := master.Config{Name: "new"}
 	cfg.Limits.MessageSize = 16 << 10
-	from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
+	from, to := start(t, master.Config{Name: "old"}), start(t, cfg)
 	from.fill(queue("orders"), 5)
 	from.send(text(queue("orders"), strings.Repeat(" ", 20<<10)))
 	from.fill(queue("traffic"), 1)

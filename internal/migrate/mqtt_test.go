@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -126,9 +127,9 @@ func (s *testBroker) subscribeMQTT(virtual bool, qos byte) {
 func TestRollbackKeepsBacklogAfterChangedQoS(t *testing.T) {
 	for name, virtual := range map[string]bool{"t.a": false, "VirtualTopic.t.a": true} {
 		for history, want := range map[[3]byte]int{{1, 1, 2}: 0, {2, 2, 1}: 0, {1, 1, 0}: 0, {1, 2, 1}: 1, {2, 2, 2}: 1} {
-			cfg := broker.Config{Name: "old"}
-			cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
-			from, to, moved := start(t, cfg), start(t, broker.Config{Name: "new"}), 0
+			cfg := master.Config{Name: "old"}
+			cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
+			from, to, moved := start(t, cfg), start(t, master.Config{Name: "new"}), 0
 			for _, qos := range history {
 				from.subscribeMQTT(virtual, qos)
 			}
@@ -293,8 +294,8 @@ var sessionTargets = []struct {
 }
 
 func startWithVirtualTopics(t *testing.T, name string) *testBroker {
-	cfg := broker.Config{Name: name}
-	cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+	cfg := master.Config{Name: name}
+	cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
 	return start(t, cfg)
 }
 

@@ -3,7 +3,7 @@ package migrate
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -23,7 +23,7 @@ func (s *testBroker) bridge(client string) {
 func TestRollbackWaitsForTheSubscriptionOfABridge(t *testing.T) {
 	t.Parallel()
 	const client, name = "NC_hub_inbound_old", "NC-DS_old_t.>"
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "old"})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "old"})
 	o := Options{From: from.Broker, To: to.asActiveMQ("old")}
 	from.pending(client, name, "t.>")
 	from.send(text(topic("t.b"), "forwarded"))
@@ -63,7 +63,7 @@ func TestSuccessorOfABridgeMayHaveAList(t *testing.T) {
 	t.Parallel()
 	const client = "NC_hub_inbound_old"
 	for name, stay := range map[string]int{"t.b": 0, "t.b,topic://t.a": 0, "t.b,topic://t.c": 1} {
-		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "old"})
+		from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "old"})
 		from.pending(client, "NC-DS_old_1", name)
 		from.send(scheduledOrder(topic("t.b")))
 		to.pending(client, "NC-DS_old_2", "t.a,topic://t.b")
@@ -76,7 +76,7 @@ func TestSuccessorOfABridgeMayHaveAList(t *testing.T) {
 
 func TestSalvageRefusesTheBacklogOfABridgeToTheTarget(t *testing.T) {
 	for name, refused := range map[string]bool{"a": false, "b": true} {
-		to := start(t, broker.Config{Name: name})
+		to := start(t, master.Config{Name: name})
 		backlog := &content.Backlog{Client: "n_b_inbound_a", Name: bridgePrefix + "a_t", Topic: "t", Messages: []content.Ref{{}}}
 		old := &content.Store{Format: "Quorate", Reader: listStore{text(topic("t"), "0")}, Backlogs: []*content.Backlog{backlog}}
 		all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{old}})

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -62,7 +62,7 @@ func TestQueueNamedLikeABrokerTopic(t *testing.T) {
 // A broker without a scheduler stores the messages that the new broker would execute as requests.
 func TestStoredSchedulerRequestStays(t *testing.T) {
 	for _, place := range []*wire.Destination{queue("activemq.scheduler.management"), schedulerTopic} {
-		from, to := start(t, broker.Config{Name: "old", NoScheduler: true}), start(t, broker.Config{Name: "new"})
+		from, to := start(t, master.Config{Name: "old", NoScheduler: true}), start(t, master.Config{Name: "new"})
 		from.pending("c", "s", schedulerTopic.Name)
 		to.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
 		from.send(text(place, "", wire.Property{Name: propAction, Value: "REMOVEALL"}))
@@ -77,12 +77,12 @@ func TestStoredSchedulerRequestStays(t *testing.T) {
 // The command's consumer awaits no dispatch delay, and attracts no messages from a virtual topic or through a bridge.
 func TestSourceConsumerIsNoApplication(t *testing.T) {
 	const name = "Consumer.A.VirtualTopic.t"
-	p := broker.DefaultPolicy()
+	p := master.DefaultPolicy()
 	p.TimeBeforeDispatch = time.Hour
-	cfg := broker.Config{Name: "old", Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}
-	cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+	cfg := master.Config{Name: "old", Policies: master.Policies{Default: &master.Entry{Policy: p}}}
+	cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
 	cfg.Virtual.Topics[0].SelectorAware = true
-	from, to := start(t, cfg), start(t, broker.Config{Name: "new"})
+	from, to := start(t, cfg), start(t, master.Config{Name: "new"})
 	from.fill(queue(name), 1)
 	advisories, err := from.client("").subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("ActiveMQ.Advisory.Consumer.Queue." + name), PrefetchSize: 1})
 	if err != nil {
@@ -104,7 +104,7 @@ func TestSourceConsumerIsNoApplication(t *testing.T) {
 
 // A broker without a scheduler stores a message with its scheduling properties.
 func TestRollbackSchedulesNoPendingMessage(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old", NoScheduler: true}), start(t, broker.Config{Name: "new"})
+	from, to := start(t, master.Config{Name: "old", NoScheduler: true}), start(t, master.Config{Name: "new"})
 	from.pending("c", "s", "t")
 	for _, p := range []wire.Property{{Name: propDelay, Value: int64(3_600_000)}, {Name: propPeriod, Value: "3600000"}, {Name: propCron, Value: "0 0 1 1 *"}} {
 		from.send(text(queue("q"), p.Name, p), text(topic("t"), p.Name, p))

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -29,7 +29,7 @@ func TestDamagedBrokerProvesNoArrival(t *testing.T) {
 				t.Fatalf("%s: got %v, want a refusal", place.Name, err)
 			}
 		}
-		if err := to.node.Broker.Purge(broker.WithReview(ctx, &broker.Review{Force: true}), Records); err != nil {
+		if err := to.node.Broker.Purge(master.WithReview(ctx, &master.Review{Force: true}), Records); err != nil {
 			t.Fatal(err)
 		}
 		if move(t, o); len(take()) != 1 {
@@ -39,7 +39,7 @@ func TestDamagedBrokerProvesNoArrival(t *testing.T) {
 }
 
 func TestDamagedBrokerProvesNoImport(t *testing.T) {
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	to.node.Holes.Store(1)
 	store := &content.Store{Reader: listStore{to.client("").assignID(text(queue("q"), "m"))},
 		Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}}}}}

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -147,7 +147,7 @@ func covers(got, want []int64, late, end int64) bool {
 }
 
 func startInZone(t *testing.T, name string, hours int) *testBroker {
-	return start(t, broker.Config{Name: name, Now: func() time.Time { return time.Now().In(time.FixedZone("", hours*3600)) }})
+	return start(t, master.Config{Name: name, Now: func() time.Time { return time.Now().In(time.FixedZone("", hours*3600)) }})
 }
 
 func TestBrokersReportTheNextCronRun(t *testing.T) {

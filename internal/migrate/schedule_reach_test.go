@@ -6,21 +6,21 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
 
-func forwarding(queue, filter, topic string) broker.Composite {
-	return broker.Composite{Destination: message.Destination{Kind: message.Queue, Name: queue}, Forward: []broker.Forward{{Destination: message.Topics(topic), Selector: filter}}}
+func forwarding(queue, filter, topic string) master.Composite {
+	return master.Composite{Destination: message.Destination{Kind: message.Queue, Name: queue}, Forward: []master.Forward{{Destination: message.Topics(topic), Selector: filter}}}
 }
 
 func TestReachFollowsEveryRule(t *testing.T) {
 	t.Parallel()
 	long := "JMSXUserID = '" + strings.Repeat("é", 5000) + "'"
-	from, to := start(t, broker.Config{}), start(t, broker.Config{Virtual: broker.Virtual{Mirror: &broker.Mirror{Prefix: "VirtualTopic.Mirror."},
-		Composites: []broker.Composite{forwarding("in.a", "FALSE", "VirtualTopic.t"), forwarding("Consumer.A.VirtualTopic.t", long, "end")}}})
+	from, to := start(t, master.Config{}), start(t, master.Config{Virtual: master.Virtual{Mirror: &master.Mirror{Prefix: "VirtualTopic.Mirror."},
+		Composites: []master.Composite{forwarding("in.a", "FALSE", "VirtualTopic.t"), forwarding("Consumer.A.VirtualTopic.t", long, "end")}}})
 	m := &mover{opt: &Options{}, from: from.client(""), to: to.client("")}
 	for name, filters := range map[string]int{"in.a": 1, "in.*": 1, "q,topic://VirtualTopic.t": 1, "q": 0} {
 		r, err := m.reachOf(testContext(t), queue(name))
@@ -37,15 +37,15 @@ func TestReachFollowsEveryRule(t *testing.T) {
 
 func TestJobStaysForAFilterOfAChangedHeader(t *testing.T) {
 	t.Parallel()
-	rules := broker.Virtual{Composites: []broker.Composite{forwarding("in", "JMSDeliveryMode = 'NON_PERSISTENT'", "t")}}
-	from, to := start(t, broker.Config{Name: "old", Virtual: rules}), start(t, broker.Config{Name: "new"})
+	rules := master.Virtual{Composites: []master.Composite{forwarding("in", "JMSDeliveryMode = 'NON_PERSISTENT'", "t")}}
+	from, to := start(t, master.Config{Name: "old", Virtual: rules}), start(t, master.Config{Name: "new"})
 	from.send(scheduledOrder(queue("in")), scheduledOrder(queue("q")))
 	if left := move(t, Options{From: from.Broker, To: to.asActiveMQ("new")}).Left; len(to.jobs()) != 1 || !strings.Contains(fmt.Sprint(left), "filteredDestination") {
 		t.Errorf("left %v", left)
 	}
 	stored := text(queue("in"), "0")
 	stored.Persistent = false
-	o := ImportOptions{To: start(t, broker.Config{Virtual: rules}).Broker, Stores: []*content.Store{{Reader: listStore{stored}, Jobs: []content.Job{{ID: "j"}}}}}
+	o := ImportOptions{To: start(t, master.Config{Virtual: rules}).Broker, Stores: []*content.Store{{Reader: listStore{stored}, Jobs: []content.Job{{ID: "j"}}}}}
 	for _, o.Merge = range []bool{false, true} {
 		if all, err := Import(testContext(t), o); err != nil || all[0].Complete() != o.Merge {
 			t.Errorf("merge %v: %+v, %v", o.Merge, all, err)
@@ -55,9 +55,9 @@ func TestJobStaysForAFilterOfAChangedHeader(t *testing.T) {
 
 func TestJobStaysForASubscriptionBehindAFilter(t *testing.T) {
 	t.Parallel()
-	rules := broker.Virtual{Composites: []broker.Composite{forwarding("in", "JMSExpiration = 0", "t")}}
+	rules := master.Virtual{Composites: []master.Composite{forwarding("in", "JMSExpiration = 0", "t")}}
 	for _, onlyNew := range []bool{false, true} {
-		from, to := start(t, broker.Config{Name: "old", Virtual: rules}), start(t, broker.Config{Name: "new"})
+		from, to := start(t, master.Config{Name: "old", Virtual: rules}), start(t, master.Config{Name: "new"})
 		at, info := from, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}
 		if onlyNew {
 			at, info.Selector = to, "JMSDeliveryMode = 'NON_PERSISTENT'"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -29,7 +29,7 @@ func TestMovedJobKeepsItsTypeAndACopy(t *testing.T) {
 		"full bin, interrupted": {25_000, "removed", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			from, to := start(t, broker.Config{Name: "old", Bin: broker.Bin{Keep: time.Hour, Bytes: c.binLimit}}), start(t, broker.Config{Name: "new"})
+			from, to := start(t, master.Config{Name: "old", Bin: master.Bin{Keep: time.Hour, Bytes: c.binLimit}}), start(t, master.Config{Name: "new"})
 			from.send(scheduledOrder(queue("q")), scheduledOrder(queue("q")), scheduledOrder(queue("q")))
 			o, said := Options{From: from.Broker, To: to.Broker}, ""
 			if c.killedAt != "" {
@@ -81,7 +81,7 @@ func TestJobStaysForASelectorOfAChangedHeader(t *testing.T) {
 }
 
 func TestSharedSubscriptionIsMissingAtActiveMQ(t *testing.T) {
-	to := start(t, broker.Config{})
+	to := start(t, master.Config{})
 	to.Broker = to.asActiveMQ("new")
 	m := &mover{opt: &Options{}, to: to.client(""), plan: &Plan{allSubscriptions: []Subscription{{Client: "$share/g", Topic: "t"}}}}
 	if m.holdForMissing(newBrokerState(), false); !m.holdsJobFor(topic("t")) || m.holdsJobFor(queue("q")) {
@@ -91,7 +91,7 @@ func TestSharedSubscriptionIsMissingAtActiveMQ(t *testing.T) {
 
 func TestJobStaysIfActiveMQWouldNotSelectIt(t *testing.T) {
 	for selector, stays := range map[string]int{"JMSXUserID IS NULL": 1, "JMSType = 'order'": 0, "JMSType = 'other'": 0} {
-		from, to := start(t, broker.Config{Name: "old"}), startWithUser(t, "new", "bob")
+		from, to := start(t, master.Config{Name: "old"}), startWithUser(t, "new", "bob")
 		to.URL = to.imitateActiveMQ(openwire.Options{BrokerName: "new", UserIDs: true}).URL
 		app := from.client("app")
 		from.texts(app, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: selector})

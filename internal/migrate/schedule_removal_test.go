@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // Each letter is a job of ActiveMQ, in the order of the due times. Job x is not part of the move.
 func TestOnlyTheLastJobOfActiveMQIsRemoved(t *testing.T) {
-	conn := start(t, broker.Config{}).client("")
+	conn := start(t, master.Config{}).client("")
 	for list, want := range map[string]string{"a": "a", "abx": "", "abxc": "c", "xabc": "bc"} {
 		m := &mover{opt: &Options{Takes: func(d string) bool { return d != "queue://x" }}, plan: new(Plan), from: conn, records: new(records), dueTimes: dueTimes{}}
 		var all []*job

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -32,9 +32,9 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		{noCache: true},
 		{noCache: true, imported: true, reason: "unknown"},
 	} {
-		cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: !c.noCache}}
-		cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: !c.plain}}
-		from, to := start(t, cfg), start(t, broker.Config{Name: "new"})
+		cfg := master.Config{Name: "old", SelectorCache: master.SelectorCache{Enabled: !c.noCache}}
+		cfg.Virtual.Topics = []master.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: !c.plain}}
+		from, to := start(t, cfg), start(t, master.Config{Name: "new"})
 		subscribe := func(at *testBroker, selectors []string) *connection {
 			conn := at.client("")
 			for _, s := range selectors {
@@ -76,9 +76,9 @@ func (s *testBroker) consume(q, selector string) {
 
 func TestEachSelectorAwareQueueNeedsItsOwnConsumer(t *testing.T) {
 	t.Parallel()
-	cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: true}}
-	cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: true}}
-	from, to := start(t, cfg), start(t, broker.Config{Name: "new"})
+	cfg := master.Config{Name: "old", SelectorCache: master.SelectorCache{Enabled: true}}
+	cfg.Virtual.Topics = []master.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: true}}
+	from, to := start(t, cfg), start(t, master.Config{Name: "new"})
 	from.send(text(queue("Group.A.orders"), "a"), text(queue("Group.B.orders"), "b"), scheduledOrder(topic("orders")))
 	to.consume("Group.A.orders", "")
 	for moved, selector := range []string{"c = 'x'", "c IS NULL"} {

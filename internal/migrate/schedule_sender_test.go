@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -26,7 +26,7 @@ func startWithRemovedUser(t *testing.T) (*testBroker, func() *access.Guard) {
 		guard.Store(&access.Guard{Login: users})
 	}
 	setUsers("admin", "ann", "bob")
-	b := start(t, broker.Config{Name: "old", Access: guard.Load})
+	b := start(t, master.Config{Name: "old", Access: guard.Load})
 	for _, user := range []string{"ann", "bob"} {
 		b.User, b.Password = user, "pw"
 		b.send(text(queue("q"), user, wire.Property{Name: propDelay, Value: int64(hourMillis)}))
@@ -50,7 +50,7 @@ func wantJobsOf(t *testing.T, b *testBroker, users ...string) {
 
 func TestJobOfRemovedUserStays(t *testing.T) {
 	from, _ := startWithRemovedUser(t)
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); !slices.Equal(p.Left, []Left{refusedJobs}) {
 		t.Errorf("Plan.Left = %v, want the refused job", p.Left)
 	}
@@ -75,7 +75,7 @@ func TestJobOfRemovedUserIsSalvagedOnlyOnRequest(t *testing.T) {
 		messages = append(messages, openwire.Export(m, m.Destination))
 		files.Jobs, files.Reader = append(files.Jobs, content.Job{ID: fmt.Sprint(j.ID, "-0"), Next: j.Due, Message: content.Ref{Position: int64(i)}}), messages
 	}
-	to := start(t, broker.Config{Name: "new", Access: guard})
+	to := start(t, master.Config{Name: "new", Access: guard})
 	to.User, to.Password = "admin", "pw"
 	salvage := func(merge bool) {
 		results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}, Merge: merge})
@@ -96,7 +96,7 @@ func TestMessageStaysUnlessItKeepsItsOrigin(t *testing.T) {
 		{Kind: access.Queue, Pattern: ">", Read: all, Write: all, Admin: all},
 		{Kind: access.Topic, Pattern: "ActiveMQ.>", Read: all, Write: all, Admin: all},
 	}}}
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Access: func() *access.Guard { return guard }})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Access: func() *access.Guard { return guard }})
 	to.User, to.Password = "admin", "pw"
 	for name, original := range map[string]*wire.Destination{"permitted": queue("in"), "forbidden": topic("in")} {
 		m := text(queue(name), "1")
@@ -118,7 +118,7 @@ func TestDeniedRemovalStrandsNoJob(t *testing.T) {
 		{Kind: access.Queue, Pattern: "open", Admin: all},
 		{Kind: access.Topic, Pattern: ">", Read: all, Write: all, Admin: all},
 	}}}
-	from, to := start(t, broker.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, broker.Config{Name: "new"})
+	from, to := start(t, master.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, master.Config{Name: "new"})
 	from.User, from.Password = "root", "pw"
 	for i, name := range []string{"open", "closed", "open"} {
 		from.send(text(queue(name), name, wire.Property{Name: propDelay, Value: int64(hourMillis + i)}))

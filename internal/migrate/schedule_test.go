@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -95,7 +95,7 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 }
 
 func TestRefusedJobStaysAtTheOldBrokerWithItsBatch(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", MaxRepeat: 1000})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", MaxRepeat: 1000})
 	hour := wire.Property{Name: propDelay, Value: int64(3_600_000)}
 	from.send(text(queue("q"), "valid", hour), text(queue("q"), "refused", hour, wire.Property{Name: propPeriod, Value: hour.Value}, wire.Property{Name: propRepeat, Value: int32(9999)}))
 	p, err := Run(testContext(t), Options{From: from.Broker, To: to.Broker})
@@ -140,7 +140,7 @@ func TestJobsWaitForTheMembersOfAList(t *testing.T) {
 }
 
 func TestJobThatIsOlderThanItsTimeToLiveMoves(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old", Now: time.Now}), start(t, broker.Config{Name: "new", Now: time.Now})
+	from, to := start(t, master.Config{Name: "old", Now: time.Now}), start(t, master.Config{Name: "new", Now: time.Now})
 	m := text(queue("q"), "reminder", wire.Property{Name: propDelay, Value: int64(3_600_000)})
 	m.Timestamp -= 2000
 	m.Expiration = m.Timestamp + 1000
@@ -178,12 +178,12 @@ func TestJobsOfATopicWaitForADoubtfulRecipient(t *testing.T) {
 // The old broker keeps its clients at a failover, but loses the replies to a request for its jobs.
 func TestFailoverDuringTheListOfJobs(t *testing.T) {
 	for nth := int32(1); nth <= 4; nth++ {
-		n := solo.Start(t, broker.Config{Name: "old"})
+		n := solo.Start(t, master.Config{Name: "old"})
 		edge := n.AddEdge("edge")
 		from := &testBroker{t, Broker{URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
-			_ = openwire.Serve(ctx, conn, edge.Broker(), openwire.Options{BrokerName: "old"}) // the client reports any error
+			_ = openwire.Serve(ctx, conn, edge, openwire.Options{BrokerName: "old"}) // the client reports any error
 		})}, n}
-		to := start(t, broker.Config{Name: "new"})
+		to := start(t, master.Config{Name: "new"})
 		from.pending("c", "s", "t") // the jobs wait for it until the second pass
 		from.sendScheduled(3)
 		var lists atomic.Int32
@@ -220,7 +220,7 @@ func TestFailoverDuringTheListOfJobs(t *testing.T) {
 func TestJobIDReusedAfterInterruption(t *testing.T) {
 	for _, step := range []string{"held", "removed"} {
 		from, to, o := startBrokers(t)
-		restarted, hour := start(t, broker.Config{Name: "old"}), wire.Property{Name: propDelay, Value: int64(3_600_000)}
+		restarted, hour := start(t, master.Config{Name: "old"}), wire.Property{Name: propDelay, Value: int64(3_600_000)}
 		var current atomic.Pointer[testBroker]
 		current.Store(from)
 		o.From.URL = "tcp://" + from.node.Serve(func(ctx context.Context, conn net.Conn) {
@@ -280,7 +280,7 @@ func TestStagedJobThatStaysKeepsItsRecord(t *testing.T) {
 
 // A wildcard subscription collects the command's own requests at a broker without a scheduler.
 func TestRunEndsDespiteItsOwnMessages(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old", NoScheduler: true}), start(t, broker.Config{Name: "new"})
+	from, to := start(t, master.Config{Name: "old", NoScheduler: true}), start(t, master.Config{Name: "new"})
 	from.pending("c", "s", ">")
 	from.send(text(topic("t"), "m"))
 	if runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "committed", 10) {
@@ -291,7 +291,7 @@ func TestRunEndsDespiteItsOwnMessages(t *testing.T) {
 
 // A job can become movable after the first list, because an application schedules it, or because it was due soon.
 func TestLateJobNeedsAScheduler(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", NoScheduler: true})
 	delay := wire.Property{Name: propDelay, Value: int64(3_600_000)}
 	from.send(text(queue("excluded"), "stays", delay))
 	m := &mover{plan: new(Plan), opt: &Options{From: from.Broker, To: to.Broker}}
@@ -317,7 +317,7 @@ func TestStagedJobNeedsAScheduler(t *testing.T) {
 	if !runUntilKilled(t, o, "removed", 1) {
 		t.Fatal("the job was not removed")
 	}
-	to := start(t, broker.Config{Name: "new", NoScheduler: true})
+	to := start(t, master.Config{Name: "new", NoScheduler: true})
 	for _, d := range staging.consumeAll(staging.client(clientID), &wire.ConsumerInfo{Destination: stagingQueue}) { // the id waits for the end of the killed run
 		d.Message.TransactionID = nil
 		to.send(d.Message)
@@ -344,7 +344,7 @@ func TestSchedulerIsFoundDespiteItsTopic(t *testing.T) {
 // ActiveMQ 6 allows 1,000 repetitions by default, and Quorate any number.
 func TestRollbackChecksTheLimitOfRepetitions(t *testing.T) {
 	for repeat, moved := range map[int32]int{1000: 2, 1001: 0} {
-		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", MaxRepeat: 1000})
+		from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", MaxRepeat: 1000})
 		from.send(text(queue("q"), "later", wire.Property{Name: propDelay, Value: int64(7_200_000)}),
 			text(queue("q"), "repeats", wire.Property{Name: propPeriod, Value: int64(3_600_000)}, wire.Property{Name: propRepeat, Value: repeat}))
 		move(t, Options{From: from.Broker, To: to.asActiveMQ("new")})
@@ -360,7 +360,7 @@ func TestRollbackChecksThePermissionsOfJobs(t *testing.T) {
 	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Default: &access.Entry{Read: g, Admin: g}, Entries: []access.Entry{
 		{Kind: access.Queue, Pattern: "Quorate.>", Write: g}, {Kind: access.Topic, Pattern: "ActiveMQ.>", Write: g},
 	}}}
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Access: func() *access.Guard { return guard }})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Access: func() *access.Guard { return guard }})
 	to.Broker = Broker{URL: to.asActiveMQ("new").URL, User: "u", Password: "pw"}
 	from.send(text(queue("forbidden"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
 	left := move(t, Options{From: from.Broker, To: to.Broker}).Left
@@ -371,7 +371,7 @@ func TestRollbackChecksThePermissionsOfJobs(t *testing.T) {
 
 // The new broker would start with the next cron time, and omit the rest of a running series.
 func TestRunningCronSeriesStays(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old", Now: time.Now}), start(t, broker.Config{Name: "new", Now: time.Now})
+	from, to := start(t, master.Config{Name: "old", Now: time.Now}), start(t, master.Config{Name: "new", Now: time.Now})
 	from.send(text(queue("q"), "job", wire.Property{Name: propCron, Value: "0 0 29 2 *"}, wire.Property{Name: propDelay, Value: int64(1)},
 		wire.Property{Name: propPeriod, Value: int64(3_600_000)}, wire.Property{Name: propRepeat, Value: int32(5)}))
 	ctx := testContext(t)
@@ -393,7 +393,7 @@ func TestRunningCronSeriesStays(t *testing.T) {
 
 // A staging queue may hold jobs that share an id. ActiveMQ still lists one of four, and another job with that id.
 func TestListedJobAccountsForOneStagedCopy(t *testing.T) {
-	conn, sent := start(t, broker.Config{}).client(""), wire.Message{OriginalDestination: queue("q"), Timestamp: time.Now().UnixMilli()}
+	conn, sent := start(t, master.Config{}).client(""), wire.Message{OriginalDestination: queue("q"), Timestamp: time.Now().UnixMilli()}
 	in := func(hours int64) *job {
 		return &job{id: "same", from: conn.String(), delay: hours * hourMillis, listed: &sent}
 	}
@@ -414,7 +414,7 @@ func TestListedJobAccountsForOneStagedCopy(t *testing.T) {
 func TestRunThatWasDueDuringTheMoveArrives(t *testing.T) {
 	for _, c := range []struct{ asActiveMQ, killed bool }{{}, {asActiveMQ: true}, {killed: true}} {
 		now := time.Now()
-		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Now: func() time.Time { return now }})
+		from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Now: func() time.Time { return now }})
 		staged := text(stagingQueue, "job", wire.Property{Name: propJob, Value: "j"}, wire.Property{Name: propCron, Value: yearlyCron},
 			wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()},
 			wire.Property{Name: "duplicate-id", Value: "d"})
@@ -451,7 +451,7 @@ func TestJobWithoutTimestampIsInDoubt(t *testing.T) {
 }
 
 func TestJobListedTwice(t *testing.T) {
-	from, ctx := start(t, broker.Config{}), testContext(t)
+	from, ctx := start(t, master.Config{}), testContext(t)
 	from.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
 	twice := from.editReplies(func(d wire.Data) []wire.Data {
 		if d.Type() == wire.TypeMessageDispatch {
@@ -480,7 +480,7 @@ func TestJobListedTwice(t *testing.T) {
 // After the replies, ActiveMQ responds to the request and then to the pull.
 func TestIncompleteListIsAnError(t *testing.T) {
 	for _, refused := range []int{1, 2} {
-		from, left := start(t, broker.Config{}), 0
+		from, left := start(t, master.Config{}), 0
 		from.sendScheduled(1)
 		from.Broker = from.editReplies(func(d wire.Data) []wire.Data {
 			switch r := d.(type) {
@@ -516,7 +516,7 @@ func TestJobChangesAfterStaging(t *testing.T) {
 // Without a record, an earlier attempt may have removed the job after the list was read.
 func TestRemovalIsConditionalAndRepeatable(t *testing.T) {
 	for _, keep := range []time.Duration{0, time.Hour} {
-		from := start(t, broker.Config{Name: "old", Bin: broker.Bin{Keep: keep, Bytes: 1 << 20}})
+		from := start(t, master.Config{Name: "old", Bin: master.Bin{Keep: keep, Bytes: 1 << 20}})
 		from.sendScheduled(1)
 		listed, conn := from.jobs()[0], from.client("")
 		for i, want := range []bool{false, true, true} {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -35,8 +35,8 @@ func (c watchedConn) Write(b []byte) (int, error) {
 func TestRollbackDoesNotReceiveMovedMessages(t *testing.T) {
 	const body = "the moved message"
 	var deliveries atomic.Int64
-	n := solo.Start(t, broker.Config{Name: "new"})
-	from, to := start(t, broker.Config{Name: "old"}), &testBroker{t, Broker{URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
+	n := solo.Start(t, master.Config{Name: "new"})
+	from, to := start(t, master.Config{Name: "old"}), &testBroker{t, Broker{URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, watchedConn{conn, body, &deliveries}, n.Broker, openwire.Options{BrokerName: "new"}) // the client reports any error
 	})}, n}
 	from.pending("c", "s", "t")
@@ -124,9 +124,9 @@ func TestRollbackKeepsAHiddenBacklog(t *testing.T) {
 		"may get a copy":           {selector: "other IS NULL", consumed: true, allowCopies: true, pending: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			policy := broker.DefaultPolicy()
+			policy := master.DefaultPolicy()
 			policy.RedeliveryDelay = time.Hour
-			from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+			from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
 			to.hideMessage(&Subscription{Client: "c", Name: "s", Topic: "t", Selector: c.selector})
 			from.selected("c", c.selector)
 			from.selected("d", "")
@@ -165,7 +165,7 @@ func TestWarningOfHiddenSelectorBacklogs(t *testing.T) {
 }
 
 func TestRemovalWithoutSchedulerPublishesNoRequest(t *testing.T) {
-	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", NoScheduler: true})
 	to.pending("watcher", "s", schedulerTopic.Name)
 	to.pending("late", "s", "t")
 	from.pending("early", "s", "t")

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -31,7 +31,7 @@ func TestRollbackOfSubscriptionsWithDifferentBacklogs(t *testing.T) {
 	publish(bodies[maxReadAhead+10:])
 	move(t, forward)
 
-	third := start(t, broker.Config{Name: "third"})
+	third := start(t, master.Config{Name: "third"})
 	if p := move(t, Options{From: second.Broker, To: third.Broker, asActiveMQ: true}); len(p.Left) > 0 {
 		t.Fatalf("Plan.Left = %v", p.Left)
 	}
@@ -42,10 +42,10 @@ func TestRollbackOfSubscriptionsWithDifferentBacklogs(t *testing.T) {
 // startWithPriorities is like startBrokers for a move to ActiveMQ. At the old broker, only the
 // subscriptions of the topic t.a deliver higher priorities first.
 func startWithPriorities(t *testing.T) (from, to *testBroker, o Options) {
-	policy := broker.DefaultPolicy()
+	policy := master.DefaultPolicy()
 	policy.Prioritized = true
-	from = start(t, broker.Config{Name: "old", Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "t.a", Policy: policy}, {Pattern: "t.>", Policy: broker.DefaultPolicy()}}}})
-	to = start(t, broker.Config{Name: "new"})
+	from = start(t, master.Config{Name: "old", Policies: master.Policies{Entries: []master.Entry{{Pattern: "t.a", Policy: policy}, {Pattern: "t.>", Policy: master.DefaultPolicy()}}}})
+	to = start(t, master.Config{Name: "new"})
 	return from, to, Options{From: from.Broker, To: to.Broker, asActiveMQ: true}
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -20,10 +20,10 @@ import (
 func TestSearchSubscriptionMoves(t *testing.T) {
 	seed.Each(t, 3, func(t *testing.T, n uint64) {
 		random := rand.New(rand.NewPCG(n, 0))
-		policy := broker.DefaultPolicy()
+		policy := master.DefaultPolicy()
 		policy.Prioritized = random.IntN(2) == 0
-		from := start(t, broker.Config{Name: "old", Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "t.a", Policy: policy}}}})
-		c := &scenario{t: t, Rand: random, root: "t.", from: from, to: start(t, broker.Config{Name: "new"})}
+		from := start(t, master.Config{Name: "old", Policies: master.Policies{Entries: []master.Entry{{Pattern: "t.a", Policy: policy}}}})
+		c := &scenario{t: t, Rand: random, root: "t.", from: from, to: start(t, master.Config{Name: "new"})}
 		c.run()
 	})
 }

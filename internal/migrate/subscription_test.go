@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -100,7 +100,7 @@ func TestSubscriptionDeletedDuringAPass(t *testing.T) {
 }
 
 func TestMergeImportsJobsBesideAChangedBacklog(t *testing.T) {
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	to.pending("app", "s", "news.v2")
 	store := &content.Store{Reader: listStore{text(topic("news"), "old"), text(topic("unrelated"), "job")},
 		Backlogs: []*content.Backlog{{Client: "app", Name: "s", Topic: "news", Messages: []content.Ref{{}}}},
@@ -134,7 +134,7 @@ func dryRunWith(t *testing.T, from *testBroker, meanwhile func()) {
 }
 
 func TestDryRunKeepsAChangedSubscription(t *testing.T) {
-	from := start(t, broker.Config{Name: "old"})
+	from := start(t, master.Config{Name: "old"})
 	from.pending("z", "s", "t")
 	dryRunWith(t, from, func() {
 		from.pending("z", "s", "t.v2")
@@ -144,7 +144,7 @@ func TestDryRunKeepsAChangedSubscription(t *testing.T) {
 }
 
 func TestDryRunCreatesNoSubscription(t *testing.T) {
-	from := start(t, broker.Config{Name: "old"})
+	from := start(t, master.Config{Name: "old"})
 	from.pending("z", "s", "t")
 	dryRunWith(t, from, func() {
 		app := from.client("z")

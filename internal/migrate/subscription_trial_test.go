@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -16,7 +16,7 @@ import (
 
 // startWithUser starts a broker that sets JMSXUserID. All its test clients log in as user.
 func startWithUser(t *testing.T, name, user string) *testBroker {
-	n := solo.Start(t, broker.Config{Name: name})
+	n := solo.Start(t, master.Config{Name: name})
 	return &testBroker{t, Broker{User: user, URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: name, UserIDs: true}) // the client reports any error
 	})}, n}
@@ -71,7 +71,7 @@ func TestSelectorWithAnotherResultAtNewBroker(t *testing.T) {
 // ActiveMQ's producer flow control blocks a large transaction to a temporary topic. Here, the new
 // broker refuses one instead.
 func TestTrialUsesSmallTransactions(t *testing.T) {
-	cfg := broker.Config{Name: "new"}
+	cfg := master.Config{Name: "new"}
 	cfg.Limits.MessageSize, cfg.Limits.Transaction = 256<<10, 1<<20
 	to := start(t, cfg)
 	app, w := to.client(""), &writer{conn: to.client("")}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -244,9 +244,9 @@ func TestSubscriptionWithEmptyName(t *testing.T) {
 // The migration cannot receive a message that is waiting for its redelivery delay, and reports that
 // message as not moved.
 func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
-	policy := broker.DefaultPolicy()
+	policy := master.DefaultPolicy()
 	policy.RedeliveryDelay = time.Hour
-	from, to := start(t, broker.Config{Name: "old", Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}), start(t, broker.Config{Name: "new"})
+	from, to := start(t, master.Config{Name: "old", Policies: master.Policies{Default: &master.Entry{Policy: policy}}}), start(t, master.Config{Name: "new"})
 	conn := from.client("c")
 	r, err := (&Subscription{Name: "s", Topic: "t"}).open(testContext(t), conn)
 	if err != nil {
@@ -281,7 +281,7 @@ func TestSharedSubscriptionsDoNotMoveToActiveMQ(t *testing.T) {
 
 // Subscriptions that move together share one limit for their prefetched messages.
 func TestPrefetchLimitOfConsumer(t *testing.T) {
-	from := start(t, broker.Config{Name: "old"})
+	from := start(t, master.Config{Name: "old"})
 	r, err := (&Subscription{Name: "s", Topic: "t"}).open(testContext(t), from.client("c"))
 	if err != nil {
 		t.Fatal(err)
@@ -309,7 +309,7 @@ func TestSubscriptionReturnsAsPersistent(t *testing.T) {
 }
 
 func TestImportKeepsASubscriptionThatHasChanged(t *testing.T) {
-	to := start(t, broker.Config{Name: "new"})
+	to := start(t, master.Config{Name: "new"})
 	to.pending("c", "s", "changed")
 	store := &content.Store{Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t"}}}
 	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
@@ -361,7 +361,7 @@ func TestBystanderWithSchemesInItsList(t *testing.T) {
 }
 
 func TestConsumerWithSchemesInItsList(t *testing.T) {
-	m := &mover{from: start(t, broker.Config{Name: "old"}).client("")}
+	m := &mover{from: start(t, master.Config{Name: "old"}).client("")}
 	state := newBrokerState()
 	for _, list := range []*wire.Destination{queue("a,queue://b"), topic("a,topic://b")} {
 		state.apply(&wire.Message{DataStructure: &wire.ConsumerInfo{Destination: list, NetworkSubscription: true, BrokerPath: m.from.brokerPath()}})

@@ -232,7 +232,7 @@ func (n *Node) applyGuard(g *access.Guard) []string {
 		b.AccessChanged()
 	}
 	if e := n.edge.Load(); e != nil {
-		e.relay.Broker().AccessChanged()
+		e.relay.AccessChanged()
 	}
 	return g.Changes(old)
 }

@@ -16,7 +16,7 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/issuer"
@@ -141,7 +141,7 @@ func (n *tokenNode) request(method, path, token string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-func (n *tokenNode) connections() []broker.ConnStats {
+func (n *tokenNode) connections() []master.ConnStats {
 	b, err := n.masterBroker()
 	if err != nil {
 		n.t.Fatal(err)
@@ -187,10 +187,10 @@ func testTokensOnEveryProtocol(t *testing.T, clients string) {
 			t.Errorf("%s, a token of %d bytes: %v", name, len(valid), err)
 		}
 	}
-	var all []broker.ConnStats
+	var all []master.ConnStats
 	if !poll(t, func() bool {
 		all = n.connections()
-		return len(all) == len(logins) && !slices.ContainsFunc(all, func(c broker.ConnStats) bool { return c.User != "ann" })
+		return len(all) == len(logins) && !slices.ContainsFunc(all, func(c master.ConnStats) bool { return c.User != "ann" })
 	}) {
 		t.Errorf("want %d connections of ann, got %+v", len(logins), all)
 	}
@@ -259,7 +259,7 @@ func testTokenExpiry(t *testing.T, clients string) {
 		t.Fatal(err)
 	}
 	eventually(t, "ann's connections have ended", func() bool {
-		return !slices.ContainsFunc(n.connections(), func(c broker.ConnStats) bool { return c.User == "ann" })
+		return !slices.ContainsFunc(n.connections(), func(c master.ConnStats) bool { return c.User == "ann" })
 	})
 	var reason error
 	for reason == nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/logging"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/protocol/amqp"
 	"github.com/quorate/quorate/internal/protocol/mqtt"
@@ -183,7 +183,7 @@ func (n *Node) mqttOptions(cfg config.Connector, set *connectorSet) mqtt.Options
 }
 
 // expireSessions deletes expired MQTT sessions in the background until stop is called.
-func (n *Node) expireSessions(ctx context.Context, b *broker.Broker) (stop func()) {
+func (n *Node) expireSessions(ctx context.Context, b *master.Broker) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {

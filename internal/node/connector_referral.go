@@ -112,7 +112,7 @@ func (s *connectorSet) untilClosing(ctx context.Context) (context.Context, func(
 
 // awaitSuccessorURLs waits until the next master accepts clients and returns its published URLs. It
 // returns "" after referralTimeout, or if the next master runs a version that publishes none.
-func (r *master) awaitSuccessorURLs() string {
+func (r *masterRole) awaitSuccessorURLs() string {
 	late := time.NewTimer(timing.Timeout(referralTimeout))
 	defer late.Stop()
 	for {

@@ -14,7 +14,7 @@ import (
 // term as master, or with clients="all" to the node's edge. A closed set cannot be opened again.
 type connectorSet struct {
 	n              *Node
-	broker         *broker.Broker
+	broker         broker.Broker
 	leased         func() bool          // whether the protocols may write to their clients
 	connLimit      *transport.ConnLimit // shared by all connectors
 	all            []*connector
@@ -27,7 +27,7 @@ type connectorSet struct {
 	paused         bool       // the ports are closed, but their connections remain
 }
 
-func (n *Node) newConnectorSet(b *broker.Broker, leased func() bool) *connectorSet {
+func (n *Node) newConnectorSet(b broker.Broker, leased func() bool) *connectorSet {
 	s := &connectorSet{n: n, broker: b, leased: leased, connLimit: n.files.connectionLimit(), failed: make(chan error, 1)}
 	s.closing, s.startClosing = context.WithCancel(context.Background())
 	return s

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
@@ -105,7 +105,7 @@ func (n *Node) setConsoleURL(url string) {
 }
 
 // Serving implements model.Node.
-func (n *Node) Serving() (*broker.Broker, error) { return n.masterBroker() }
+func (n *Node) Serving() (*master.Broker, error) { return n.masterBroker() }
 
 // Facts implements model.Node.
 func (n *Node) Facts() model.Facts {

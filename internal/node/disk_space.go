@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
 	"github.com/quorate/quorate/internal/storage/disk"
@@ -125,13 +125,13 @@ func (n *Node) reservedSpace(total int64) int64 {
 }
 
 // spaceForClients returns how many bytes producers may add to the disks of the cluster.
-func (n *Node) spaceForClients() broker.FreeSpace {
+func (n *Node) spaceForClients() master.FreeSpace {
 	own, total := nodeDisk{"this node", n.space.available.Load()}, n.space.total.Load()
 	least, st, ample := own, n.replica.Status(), ampleSpace(total, n.space.used.Load())
 	if st.Table != nil {
 		least = limitingDisk(own, peerDisks(st), st.Table.Replicas/2+1, ample)
 	}
-	r := broker.FreeSpace{Store: least.available, Where: least.node, Temp: own.available, Elsewhere: least == own && quorumHasSpace(st, ample)}
+	r := master.FreeSpace{Store: least.available, Where: least.node, Temp: own.available, Elsewhere: least == own && quorumHasSpace(st, ample)}
 	if own.available != math.MaxInt64 {
 		r.Temp -= total / 16 // a non-persistent backlog must leave space for persistent messages
 	}

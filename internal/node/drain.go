@@ -114,7 +114,7 @@ func (n *Node) drainOwn(ctx context.Context, undo bool) error {
 }
 
 // checkBacklog returns an error unless the master confirms that a drain would discard no undelivered message.
-func (e *edge) checkBacklog(ctx context.Context) error {
+func (e *edgeRole) checkBacklog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(3*backlogTimeout))
 	defer cancel()
 	switch n, err := e.relay.Backlog(ctx, backlogTimeout); {
@@ -128,7 +128,7 @@ func (e *edge) checkBacklog(ctx context.Context) error {
 }
 
 // drainReport returns the report of the drain's transfer, plus the messages that its disconnects have discarded. mu is held.
-func (e *edge) drainReport() (report console.Handover, disconnected int64) {
+func (e *edgeRole) drainReport() (report console.Handover, disconnected int64) {
 	if last := e.n.lastTransfer.Load(); last != e.mu.beforeDrain {
 		report = *last
 	}
@@ -139,7 +139,7 @@ func (e *edge) drainReport() (report console.Handover, disconnected int64) {
 }
 
 // recordStopLoss adds the messages that the drain of a stop has discarded to the stop's report.
-func (e *edge) recordStopLoss() {
+func (e *edgeRole) recordStopLoss() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if report, disconnected := e.drainReport(); report.Discarded > 0 || report.Cut > 0 {
@@ -152,13 +152,13 @@ func (e *edge) recordStopLoss() {
 const whyDrainDiscards = "the disconnected clients cannot resume a temporary queue or subscription, or had asynchronous sends that were still waiting"
 
 // addUnreported adds the messages that disconnects have discarded since recordStopLoss to a report.
-func (e *edge) addUnreported(report *console.Handover) {
+func (e *edgeRole) addUnreported(report *console.Handover) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	addLoss(report, e.relay.Discarded()-e.mu.reported, whyDrainDiscards)
 }
 
-func (e *edge) countCheck(n int) {
+func (e *edgeRole) countCheck(n int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.checks += n

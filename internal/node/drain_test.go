@@ -221,7 +221,7 @@ func TestDrainKeepsABacklog(t *testing.T) {
 	if err := master.Drain(t.Context(), "", false); err == nil || !strings.Contains(err.Error(), "would discard") {
 		t.Errorf("the drain returned %v", err)
 	}
-	d := drainer{edge: master.edge.Load(), plan: drainPlan{transfer: time.Hour}}
+	d := drainer{edgeRole: master.edge.Load(), plan: drainPlan{transfer: time.Hour}}
 	if d.transferLeadership(t.Context()); master.lastTransfer.Load() != nil {
 		t.Error("the drain has transferred leadership")
 	}

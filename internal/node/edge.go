@@ -8,20 +8,21 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/edge"
+	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 )
 
-// An edge runs the client ports of a node with clients="all". The protocols use the broker of a
-// broker.Edge, which relays their requests to the master.
+// An edgeRole runs the client ports of a node with clients="all". The protocols use an
+// edge.Edge, which relays their requests to the master.
 //
 // One goroutine keeps the relay stream attached to the current master (edge_attach.go). The
 // goroutine that calls run owns the ports: it opens and closes them, and drains them
 // (edge_drain.go).
-type edge struct {
+type edgeRole struct {
 	n     *Node
-	relay *broker.Edge
+	relay *edge.Edge
 	wake  chan struct{} // signals run that a field of mu has changed
 
 	// dismissing counts the disconnects of drains. One may wait for a master until the ports are
@@ -52,21 +53,20 @@ type edge struct {
 
 // newEdge returns the edge of this node. It must be called before the replica runs, because the
 // edge has to observe every entry that the store applies.
-func (n *Node) newEdge() *edge {
+func (n *Node) newEdge() *edgeRole {
 	cfg := n.running.Load().messaging
 	if n.guard.Load() != nil {
 		cfg.Access, cfg.LoggedIn = n.guard.Load, n.loggedIn
 	}
-	cfg.Limits.InflatedSize = n.cfg.Messaging.MaxInflated
 	cfg.Logger, cfg.Now = n.log, n.env.Now
-	e := &edge{n: n, relay: broker.NewEdge(cfg, n.cfg.Store.MemberName()), wake: make(chan struct{}, 1)}
+	e := &edgeRole{n: n, relay: edge.New(cfg.Host(), n.cfg.Store.MemberName()), wake: make(chan struct{}, 1)}
 	n.store.SetObserver(e.relay.Observe)
 	return e
 }
 
 // run serves clients until ctx is done. When a stop is requested, it drains the ports and then lets
 // the node stop.
-func (e *edge) run(ctx context.Context) error {
+func (e *edgeRole) run(ctx context.Context) error {
 	n := e.n
 	var attaching sync.WaitGroup
 	defer attaching.Wait()
@@ -87,7 +87,7 @@ func (e *edge) run(ctx context.Context) error {
 
 // reconcile opens, closes or drains the ports. It returns the time at which it has to run again
 // even without an event, or zero.
-func (e *edge) reconcile(ctx context.Context) (due time.Time) {
+func (e *edgeRole) reconcile(ctx context.Context) (due time.Time) {
 	served, due := e.checkMaster()
 	switch draining := e.isDraining(); {
 	case draining && e.ports != nil:
@@ -102,13 +102,13 @@ func (e *edge) reconcile(ctx context.Context) (due time.Time) {
 
 // transferHold extends holdClients while the successor of a planned transfer starts. It may have many messages
 // to import, including those that a disconnect would discard. A client of a lagging node must still
-// have time to reconnect within broker.Limits.Reconnect, which is 30 seconds.
+// have time to reconnect within master.Limits.Reconnect, which is 30 seconds.
 const transferHold = 15 * time.Second
 
 // checkMaster reports whether the current master has admitted the edge. It closes the ports if the
 // node has failed, or has been without a master for holdClients. If they stay open without a
 // master, due is the end of that time.
-func (e *edge) checkMaster() (served bool, due time.Time) {
+func (e *edgeRole) checkMaster() (served bool, due time.Time) {
 	n := e.n
 	st := n.replica.Status()
 	why := e.whyUnserved(&st)
@@ -139,19 +139,19 @@ func (e *edge) checkMaster() (served bool, due time.Time) {
 	return false, time.Time{}
 }
 
-func (e *edge) awaitsSuccessor(st *replica.Status) bool {
+func (e *edgeRole) awaitsSuccessor(st *replica.Status) bool {
 	return st.Leader != 0 && e.relay.InTransfer()
 }
 
 // lacksLogins reports whether the master serves only nodes that authenticate their clients, unlike this one.
-func (e *edge) lacksLogins() bool {
+func (e *edgeRole) lacksLogins() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return errors.Is(e.mu.detached, broker.ErrNeedsLogins)
+	return errors.Is(e.mu.detached, relaywire.ErrNeedsLogins)
 }
 
 // whyUnserved returns the reason why no master serves the edge's clients, or "".
-func (e *edge) whyUnserved(st *replica.Status) string {
+func (e *edgeRole) whyUnserved(st *replica.Status) string {
 	current, err := e.n.masterForEdge(st)
 	if err != nil {
 		return err.Error()
@@ -168,7 +168,7 @@ func (e *edge) whyUnserved(st *replica.Status) string {
 }
 
 // sleep waits for an event, or until due if it is not zero.
-func (e *edge) sleep(ctx context.Context, changed, stop <-chan struct{}, due time.Time) {
+func (e *edgeRole) sleep(ctx context.Context, changed, stop <-chan struct{}, due time.Time) {
 	var late <-chan time.Time
 	if !due.IsZero() {
 		t := time.NewTimer(time.Until(due))
@@ -192,7 +192,7 @@ func (e *edge) sleep(ctx context.Context, changed, stop <-chan struct{}, due tim
 }
 
 // signal wakes run.
-func (e *edge) signal() {
+func (e *edgeRole) signal() {
 	select {
 	case e.wake <- struct{}{}:
 	default:
@@ -201,7 +201,7 @@ func (e *edge) signal() {
 
 // openPorts opens the client ports. If it cannot, it returns the time of the next attempt. The node
 // stays eligible for election, because a master serves the other nodes without ports of its own.
-func (e *edge) openPorts(ctx context.Context) (retryAt time.Time) {
+func (e *edgeRole) openPorts(ctx context.Context) (retryAt time.Time) {
 	n := e.n
 	if time.Now().Before(e.retryAt) {
 		return e.retryAt
@@ -212,7 +212,7 @@ func (e *edge) openPorts(ctx context.Context) (retryAt time.Time) {
 	if n.stopRequested() {
 		return time.Time{}
 	}
-	ports := n.newConnectorSet(e.relay.Broker(), e.relay.Broker().Leased)
+	ports := n.newConnectorSet(e.relay, e.relay.Leased)
 	ports.ofEdge = true
 	if err := ports.listen(); err != nil {
 		ports.close(nil)
@@ -228,7 +228,7 @@ func (e *edge) openPorts(ctx context.Context) (retryAt time.Time) {
 }
 
 // resumePorts accepts clients again if a drain was undone before it had closed all connections.
-func (e *edge) resumePorts() {
+func (e *edgeRole) resumePorts() {
 	if e.ports == nil || e.isDraining() {
 		return
 	}
@@ -238,7 +238,7 @@ func (e *edge) resumePorts() {
 	}
 }
 
-func (e *edge) notePortProblem(err error) {
+func (e *edgeRole) notePortProblem(err error) {
 	e.retryAt = time.Now().Add(portCheckInterval)
 	if e.n.setPortProblem(err.Error()) {
 		e.n.log.Error("This node cannot accept clients, retrying: " + err.Error())
@@ -246,7 +246,7 @@ func (e *edge) notePortProblem(err error) {
 }
 
 // closePorts closes the ports and all connections, if the ports are open.
-func (e *edge) closePorts(reason string) {
+func (e *edgeRole) closePorts(reason string) {
 	n, ports := e.n, e.ports
 	if ports == nil {
 		return
@@ -275,7 +275,7 @@ func (e *edge) closePorts(reason string) {
 // in the meantime. Their handlers would otherwise wait for a master.
 const lateLoginInterval = 100 * time.Millisecond
 
-func (e *edge) setPorts(ports *connectorSet) {
+func (e *edgeRole) setPorts(ports *connectorSet) {
 	e.ports = ports
 	e.mu.Lock()
 	e.mu.open = ports != nil

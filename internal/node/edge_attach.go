@@ -42,7 +42,7 @@ func (n *Node) masterForEdge(st *replica.Status) (leadership, error) {
 }
 
 // followMaster keeps the edge attached to the current master until ctx is done.
-func (e *edge) followMaster(ctx context.Context) {
+func (e *edgeRole) followMaster(ctx context.Context) {
 	n := e.n
 	backoff := timing.Backoff{Min: minAttachDelay, Max: maxAttachDelay}
 	delay := backoff.Min
@@ -66,7 +66,7 @@ func (e *edge) followMaster(ctx context.Context) {
 
 // attach serves one relay stream until it ends, or until raft has replaced its master. It reports
 // whether the master has admitted the edge.
-func (e *edge) attach(ctx context.Context, to leadership, local bool) (admitted bool) {
+func (e *edgeRole) attach(ctx context.Context, to leadership, local bool) (admitted bool) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -84,7 +84,7 @@ func (e *edge) attach(ctx context.Context, to leadership, local bool) (admitted 
 }
 
 // dial opens a relay stream. For the node's own master, a goroutine in tasks serves the other end.
-func (e *edge) dial(ctx context.Context, to leadership, local bool, tasks *sync.WaitGroup) (net.Conn, error) {
+func (e *edgeRole) dial(ctx context.Context, to leadership, local bool, tasks *sync.WaitGroup) (net.Conn, error) {
 	n := e.n
 	if !local {
 		return n.replica.OpenStream(ctx, to.leader, streamRelay)
@@ -123,7 +123,7 @@ func (n *Node) awaitReplacement(ctx context.Context, of leadership) error {
 
 // setAdmitted records the master that has admitted the edge, or the error that has detached it. It
 // returns the previous master.
-func (e *edge) setAdmitted(by leadership, detached error) (previous leadership) {
+func (e *edgeRole) setAdmitted(by leadership, detached error) (previous leadership) {
 	defer e.signal()
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -39,14 +39,14 @@ func (p drainPlan) within(limit time.Duration) drainPlan {
 	return drainPlan{delay: min(p.delay, limit/5), transfer: min(p.transfer, limit/3), spread: min(p.spread, limit/5), grace: min(p.grace, limit/12)}
 }
 
-func (e *edge) isDraining() bool {
+func (e *edgeRole) isDraining() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.mu.draining
 }
 
 // setDraining requests or undoes a drain. The readiness of the node changes at once.
-func (e *edge) setDraining(on bool) {
+func (e *edgeRole) setDraining(on bool) {
 	e.mu.Lock()
 	changed := e.mu.draining != on
 	if changed {
@@ -67,7 +67,7 @@ func (e *edge) setDraining(on bool) {
 }
 
 // drainForStop drains the node before it stops. The role loop keeps running meanwhile.
-func (e *edge) drainForStop(ctx context.Context) {
+func (e *edgeRole) drainForStop(ctx context.Context) {
 	n := e.n
 	defer e.recordStopLoss()
 	n.setStopping()
@@ -79,20 +79,20 @@ func (e *edge) drainForStop(ctx context.Context) {
 	if e.ports.paused || !slices.ContainsFunc(n.replica.Status().Peers, canTakeClients) {
 		plan.delay = 0 // the balancers have had their time, or have no other node to choose
 	}
-	d := drainer{edge: e, plan: plan, forStop: true}
+	d := drainer{edgeRole: e, plan: plan, forStop: true}
 	d.run(ctx)
 }
 
 // drain runs the drain that an operator has requested.
-func (e *edge) drain(ctx context.Context) {
-	d := drainer{edge: e, plan: e.n.operatorDrain()}
+func (e *edgeRole) drain(ctx context.Context) {
+	d := drainer{edgeRole: e, plan: e.n.operatorDrain()}
 	d.run(ctx)
 }
 
 // A drainer moves the clients of an edge to other nodes. It runs on the goroutine that owns the
 // ports.
 type drainer struct {
-	*edge
+	*edgeRole
 	plan    drainPlan
 	forStop bool
 }

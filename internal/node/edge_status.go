@@ -96,7 +96,7 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 }
 
 // drainNotes returns the warnings of the finished drain. "quorate cluster drain" looks for their prefix.
-func (e *edge) drainNotes() (notes []string) {
+func (e *edgeRole) drainNotes() (notes []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, warning := range (&console.Handover{Cut: e.mu.cut}).Warnings() {

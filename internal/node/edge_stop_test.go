@@ -13,7 +13,7 @@ func TestStopEndsWaitForPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w.n.stopAsked = make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(w.n.stopAsked) })
-		e, began := &edge{n: w.n}, time.Now()
+		e, began := &edgeRole{n: w.n}, time.Now()
 		if e.openPorts(t.Context()); e.ports != nil || time.Since(began) != time.Second {
 			t.Errorf("the wait has ended after %v, with the ports %v", time.Since(began), e.ports)
 		}
@@ -31,7 +31,7 @@ func TestStopInterruptsTransferOfDrain(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		d := drainer{edge: master.edge.Load(), plan: drainPlan{transfer: time.Hour}}
+		d := drainer{edgeRole: master.edge.Load(), plan: drainPlan{transfer: time.Hour}}
 		d.transferLeadership(t.Context())
 	}()
 	master.Stop()

@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
@@ -215,7 +215,7 @@ func TestRevocationDuringPromotion(t *testing.T) {
 	proceed()
 	eventually(t, "the consumer is resumed", func() bool {
 		r, _ := next.relayMaster()
-		return r != nil && slices.ContainsFunc(r.broker.Destinations(), func(d broker.DestinationStats) bool { return d.Consumers > 0 })
+		return r != nil && slices.ContainsFunc(r.broker.Destinations(), func(d master.DestinationStats) bool { return d.Consumers > 0 })
 	})
 	next.applyGuard(&access.Guard{Login: access.NewUsers()})
 	release()

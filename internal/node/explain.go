@@ -3,7 +3,7 @@ package node
 import (
 	"strconv"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -27,7 +27,7 @@ func (n *Node) Explain(d message.Destination) console.Explanation {
 	return x
 }
 
-func explain(cfg *config.Config, report *config.Report, c *broker.Config, d message.Destination) console.Explanation {
+func explain(cfg *config.Config, report *config.Report, c *master.Config, d message.Destination) console.Explanation {
 	p := c.Policies.Explain(d)
 	x := console.Explanation{
 		Destination: d.String(), File: report.File,
@@ -59,7 +59,7 @@ func explain(cfg *config.Config, report *config.Report, c *broker.Config, d mess
 }
 
 // sharedLimits returns the limits that all destinations share.
-func sharedLimits(cfg *config.Config, report *config.Report, l broker.Limits) []console.ExplainedSetting {
+func sharedLimits(cfg *config.Config, report *config.Report, l master.Limits) []console.ExplainedSetting {
 	wait := "fails immediately"
 	if l.SendTimeout > 0 {
 		wait = "blocks for " + l.SendTimeout.String()

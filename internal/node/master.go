@@ -10,19 +10,20 @@ import (
 
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// A master holds the services that run during one term as master: the broker, the client connectors
+// A masterRole holds the services that run during one term as master: the broker, the client connectors
 // and the bridges. Node.startMaster starts them in order, and stop stops them in reverse order.
-type master struct {
+type masterRole struct {
 	n          *Node
 	term       uint64
 	since      time.Time
 	edges      edgePlan
-	broker     *broker.Broker
+	broker     *master.Broker
 	connectors *connectorSet // nil if the ports are not open, or belong to the node's edge
 	networks   *networks
 	stopExpiry func() // stops the expiry of MQTT sessions; nil until it has started
@@ -37,11 +38,11 @@ const versionPrefix = "5.15.3-compatible Quorate "
 // startMaster promotes this node. It commits and applies the term record, starts the broker on the
 // already open store, lets the edges resume their connections, and then opens the client ports. No
 // client is served before the term record is applied [M8].
-func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, error) {
+func (n *Node) startMaster(ctx context.Context, st replica.Status) (*masterRole, error) {
 	if !n.awaitPermissions(ctx) && len(st.Peers) > 0 { // before the term record, so that another node can import a handover
 		return nil, errNoPermissions
 	}
-	r := &master{n: n, term: st.Term, since: time.Now(), edges: n.planEdges(&st)}
+	r := &masterRole{n: n, term: st.Term, since: time.Now(), edges: n.planEdges(&st)}
 	if err := n.commitTermRecord(ctx, st, r.edges); err != nil {
 		return nil, err
 	}
@@ -52,7 +53,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	cfg := n.brokerConfig(st.Term)
 	cfg.MasterID, cfg.Gated, cfg.RecoveryID = r.edges.masterID, r.edges.gated, n.recoveryID()
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
-	r.broker = broker.New(cfg)
+	r.broker = master.New(cfg)
 	guard := n.guard.Load()
 	if err := r.broker.Start(ctx); err != nil {
 		return nil, promotionError("start the broker", err)
@@ -87,7 +88,7 @@ func promotionError(step string, err error) error {
 
 // serveClients opens the client ports, unless they belong to the node's edge, and makes the broker
 // available to the management interfaces.
-func (r *master) serveClients(ctx context.Context) error {
+func (r *masterRole) serveClients(ctx context.Context) error {
 	n := r.n
 	if n.edge.Load() != nil {
 		n.setServing(r.broker)
@@ -104,7 +105,7 @@ func (r *master) serveClients(ctx context.Context) error {
 }
 
 // setServing records the running broker for the status.
-func (n *Node) setServing(b *broker.Broker) {
+func (n *Node) setServing(b *master.Broker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.broker, n.mu.networks, n.mu.since = b, nil, time.Time{}
@@ -144,7 +145,7 @@ func (n *Node) commitTermRecord(ctx context.Context, st replica.Status, edges ed
 	var b store.Batch
 	b.BeginTerm(st.Term, uint64(st.ID), n.env.Now().UnixMilli())
 	if edges.masterID != 0 {
-		broker.MarkTerm(&b, edges.masterID, edges.gated)
+		master.MarkTerm(&b, edges.masterID, edges.gated)
 	}
 	n.raiseLimits(&b)
 	applied := make(chan error, 1)
@@ -170,7 +171,7 @@ const promotionGrace = 3 * time.Second
 
 // stop demotes this node. It closes the ports and the connections without answering requests in
 // flight, and the broker discards its volatile state. The store stays open with its caches.
-func (r *master) stop(cause error) {
+func (r *masterRole) stop(cause error) {
 	n := r.n
 	n.logLine(logging.ShuttingDown, versionPrefix+n.version, n.cfg.BrokerName, n.brokerID())
 	n.setServing(nil)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -51,7 +51,7 @@ func (n *Node) streamHandlers() map[string]replica.StreamHandler {
 
 // An edgePlan says how one term as master treats edges.
 type edgePlan struct {
-	masterID uint64 // see broker.Config.MasterID; 0 if the master serves no edge
+	masterID uint64 // see master.Config.MasterID; 0 if the master serves no edge
 	gated    bool   // an edge may have connections to resume
 }
 
@@ -80,7 +80,7 @@ func expectedEdges(st *replica.Status, own bool) (members []string) {
 
 // admitEdges lets the edges reach the started broker. A gated master then waits until they have
 // resumed their connections.
-func (r *master) admitEdges(ctx context.Context) error {
+func (r *masterRole) admitEdges(ctx context.Context) error {
 	n := r.n
 	if r.edges.masterID == 0 {
 		return nil
@@ -117,7 +117,7 @@ func untilClosed(ctx context.Context, c <-chan struct{}, grace time.Duration) (c
 }
 
 // setRelayMaster sets the master that serves new relay streams, or none.
-func (n *Node) setRelayMaster(r *master) {
+func (n *Node) setRelayMaster(r *masterRole) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.relayMaster = r
@@ -129,7 +129,7 @@ func (n *Node) setRelayMaster(r *master) {
 
 // relayMaster returns the master that serves new relay streams, or nil. The channel is closed at
 // the next change.
-func (n *Node) relayMaster() (*master, <-chan struct{}) {
+func (n *Node) relayMaster() (*masterRole, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mu.relayChanged == nil {
@@ -145,7 +145,7 @@ var (
 
 // awaitRelayBroker returns the broker of the current term. An edge learns of a new leader before
 // the leader has started its broker, so awaitRelayBroker waits for the start.
-func (n *Node) awaitRelayBroker(ctx context.Context) (*broker.Broker, error) {
+func (n *Node) awaitRelayBroker(ctx context.Context) (*master.Broker, error) {
 	late := time.NewTimer(timing.Timeout(brokerStartTimeout))
 	defer late.Stop()
 	for {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/protocol/transport"
 )
@@ -18,7 +19,7 @@ import (
 // On demotion, a login that is waiting for an LDAP server does not delay the disconnection of
 // clients on other connectors.
 func TestConnectorsCloseConcurrently(t *testing.T) {
-	r := &master{n: &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)}, broker: broker.New(broker.Config{})}
+	r := &masterRole{n: &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)}, broker: master.New(master.Config{})}
 	r.connectors = r.n.newConnectorSet(r.broker, nil)
 	began, cut := make(chan struct{}), make(chan struct{})
 	for _, handler := range []transport.Handler{

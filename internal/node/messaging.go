@@ -8,35 +8,35 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 )
 
 // Messaging translates the policies, routes, limits and other messaging settings of cfg into a
-// broker.Config. It omits the fields that depend on the term as master. An error names the invalid
+// master.Config. It omits the fields that depend on the term as master. An error names the invalid
 // lines of the configuration file.
-func Messaging(cfg *config.Config) (broker.Config, error) {
+func Messaging(cfg *config.Config) (master.Config, error) {
 	m := &cfg.Messaging
 	routes, err := virtual(cfg)
-	return broker.Config{
-		Name: cfg.BrokerName, Policies: policies(cfg), Limits: brokerLimits(cfg), Bin: broker.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
+	return master.Config{
+		Name: cfg.BrokerName, Policies: policies(cfg), Limits: brokerLimits(cfg), Bin: master.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
 		Destinations: destinations(m.Destinations),
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, AdviseAnonymous: m.AdviseAnonymous, UserIDs: m.UserIDs,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
-		Stamp: broker.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
-		SelectorCache: broker.SelectorCache(m.SelectorCache), Statistics: broker.StatisticsPlugin{Enabled: m.Statistics, DataDirectory: cfg.DataDir},
+		Stamp: master.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
+		SelectorCache: master.SelectorCache(m.SelectorCache), Statistics: master.StatisticsPlugin{Enabled: m.Statistics, DataDirectory: cfg.DataDir},
 	}, err
 }
 
-var persistence = map[string]broker.Persistence{
-	"":              broker.AsSent,
-	"persistent":    broker.AlwaysPersistent,
-	"nonPersistent": broker.NeverPersistent,
+var persistence = map[string]master.Persistence{
+	"":              master.AsSent,
+	"persistent":    master.AlwaysPersistent,
+	"nonPersistent": master.NeverPersistent,
 }
 
-func brokerLimits(cfg *config.Config) broker.Limits {
+func brokerLimits(cfg *config.Config) master.Limits {
 	u, quotas := cfg.Usage, cfg.Quotas.WithDefaults(cfg.MemoryLimit)
-	l := broker.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
+	l := master.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
 	l.Quotas, l.Handover = &quotas, cmp.Or(u.Handover, -1)
 	if cfg.MemoryLimit > 0 {
 		l.Budget = budget.New(cfg.MemoryLimit)
@@ -53,7 +53,7 @@ func indexCache(cfg *config.Config) int64 {
 }
 
 // brokerConfig returns the broker configuration for one term as master.
-func (n *Node) brokerConfig(term uint64) broker.Config {
+func (n *Node) brokerConfig(term uint64) master.Config {
 	c := n.running.Load().messaging
 	if n.guard.Load() != nil {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn

@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/protocol/bridge"
@@ -28,7 +28,7 @@ type networks struct {
 }
 
 // startBridges starts a bridge to each broker in the networkConnectors.
-func (n *Node) startBridges(b *broker.Broker) *networks {
+func (n *Node) startBridges(b *master.Broker) *networks {
 	ctx, unwatch := context.WithCancel(context.Background())
 	all := &networks{unwatch: unwatch}
 	all.serving.Go(func() { watchBacklogs(ctx, b, n.log) })
@@ -50,7 +50,7 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 
 // watchBacklogs logs the backlog of a bridge that is unread at two checks in a row, and again whenever it has doubled. The
 // connector may have belonged to another broker, so the check does not depend on the configuration.
-func watchBacklogs(ctx context.Context, b *broker.Broker, log *slog.Logger) {
+func watchBacklogs(ctx context.Context, b *master.Broker, log *slog.Logger) {
 	logged := map[string]uint64{} // by client ID
 	for timing.Sleep(ctx, time.Minute) == nil {
 		unread := unreadBacklogs(b)
@@ -68,9 +68,9 @@ func watchBacklogs(ctx context.Context, b *broker.Broker, log *slog.Logger) {
 }
 
 // unreadBacklogs counts the pending messages of the bridges' subscriptions that have no consumer, by client ID.
-func unreadBacklogs(b *broker.Broker) map[string]uint64 {
+func unreadBacklogs(b *master.Broker) map[string]uint64 {
 	unread := map[string]uint64{}
-	b.Walk(func(f *broker.Found) bool {
+	b.Walk(func(f *master.Found) bool {
 		if f.Durable() && strings.HasPrefix(f.Counted().Durable.Name, "NC-DS_") {
 			if s := f.Stats(); s.Consumers == 0 && s.Pending > 0 {
 				unread[s.Durable.Client] += s.Pending
@@ -128,7 +128,7 @@ type vmAddr string
 func (vmAddr) Network() string  { return "vm" }
 func (a vmAddr) String() string { return "vm://" + string(a) }
 
-func durables(b *broker.Broker) (all []bridge.Durable) {
+func durables(b *master.Broker) (all []bridge.Durable) {
 	for _, d := range b.Destinations() {
 		if d.Durable != nil {
 			all = append(all, bridge.Durable{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, NoLocal: d.Durable.NoLocal})

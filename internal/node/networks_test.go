@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/ca"
@@ -77,7 +78,7 @@ func TestNetworkWithLogins(t *testing.T) {
 // The broker has no connector. Another broker has removed its duplex connector.
 func TestUnreadBacklogOfABridgeIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, topic := solo.Start(t, broker.Config{}).Broker, message.Destination{Kind: message.Topic, Name: "t"}
+		b, topic := solo.Start(t, master.Config{}).Broker, message.Destination{Kind: message.Topic, Name: "t"}
 		for id, name := range map[string]string{"removed": "NC-DS_a_t", "connected": "NC-DS_b_t", "application": "s"} {
 			conn, err := b.Connect(broker.ConnInfo{ClientID: id}, solo.Idle{})
 			if err != nil {

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/logging"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
@@ -73,8 +73,8 @@ type Node struct {
 	restartOnce    sync.Once
 	restart        chan struct{} // closed when an operator's command requires a restart
 
-	edge      atomic.Pointer[edge] // nil unless this node runs with clients="all"
-	reporting sync.Mutex           // keeps the reports of reportEdge in order
+	edge      atomic.Pointer[edgeRole] // nil unless this node runs with clients="all"
+	reporting sync.Mutex               // keeps the reports of reportEdge in order
 
 	askOnce   sync.Once
 	stopAsked chan struct{} // closed when a graceful stop is requested
@@ -96,7 +96,7 @@ type Node struct {
 
 	mu struct {
 		sync.Mutex
-		broker     *broker.Broker // nil unless this node is master
+		broker     *master.Broker // nil unless this node is master
 		since      time.Time      // when this node became master; zero if it is not master
 		console    string         // URL of the console; empty if it is closed
 		connectors []*connector
@@ -105,7 +105,7 @@ type Node struct {
 		ports      string // why the connectors cannot be opened; empty if they can
 		failure    error
 
-		relayMaster  *master       // serves new relay streams; set earlier than broker
+		relayMaster  *masterRole   // serves new relay streams; set earlier than broker
 		relayChanged chan struct{} // closed when relayMaster changes; nil if nothing waits
 	}
 }

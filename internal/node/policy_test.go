@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -22,7 +22,7 @@ func TestPolicyNames(t *testing.T) {
 			keys = append(keys, name)
 		}
 	}
-	for _, s := range new(broker.Policies).Explain(message.Destination{Kind: message.Queue, Name: "q"}).Settings {
+	for _, s := range new(master.Policies).Explain(message.Destination{Kind: message.Queue, Name: "q"}).Settings {
 		attrs = append(attrs, s.Name)
 	}
 	slices.Sort(keys)
@@ -35,7 +35,7 @@ func TestPolicyNames(t *testing.T) {
 // A policy entry without attributes equals the broker's default policy.
 func TestDefaultPolicy(t *testing.T) {
 	p := config.PolicyOf(config.Queue, ">")
-	want := broker.DefaultPolicy()
+	want := master.DefaultPolicy()
 	want.Audit = true // as in ActiveMQ, only an entry turns it on
 	if got := policy(&p); got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -106,23 +106,23 @@ func TestMessaging(t *testing.T) {
 	if p := c.Policies.For(queue("other")); p.QueuePrefetch != 5 || p.MaxRedeliveries != 6 || p.RedeliveryBackOff != 2 || p.MaxRedeliveryDelay != time.Minute {
 		t.Errorf("the two default entries: %+v", p)
 	}
-	for d, want := range map[message.Destination]broker.DeadLetterKind{
-		queue("trash.1"):                     broker.DeadLetterDiscard,
-		queue("trash"):                       broker.DeadLetterShared,
-		{Kind: message.TempQueue, Name: "t"}: broker.DeadLetterDiscard,
-		{Kind: message.TempTopic, Name: "t"}: broker.DeadLetterShared,
+	for d, want := range map[message.Destination]master.DeadLetterKind{
+		queue("trash.1"):                     master.DeadLetterDiscard,
+		queue("trash"):                       master.DeadLetterShared,
+		{Kind: message.TempQueue, Name: "t"}: master.DeadLetterDiscard,
+		{Kind: message.TempTopic, Name: "t"}: master.DeadLetterShared,
 	} {
 		if got := c.Policies.For(d).DeadLetter.Kind; got != want {
 			t.Errorf("dead letters of %v: %s, want %s", d, got, want)
 		}
 	}
-	want := broker.Virtual{
-		Topics: []broker.VirtualTopic{{Name: "events.>", Prefix: "Sub.*.", SelectorAware: true, Original: true, Said: "messaging.xml:29"}},
-		Composites: []broker.Composite{{Destination: queue("in"), Unmatched: true, ForwardOnly: true, Forward: []broker.Forward{
+	want := master.Virtual{
+		Topics: []master.VirtualTopic{{Name: "events.>", Prefix: "Sub.*.", SelectorAware: true, Original: true, Said: "messaging.xml:29"}},
+		Composites: []master.Composite{{Destination: queue("in"), Unmatched: true, ForwardOnly: true, Forward: []master.Forward{
 			{Destination: queue("a")},
 			{Destination: message.Destination{Kind: message.Topic, Name: "b"}, Selector: "colour = 'red'"},
 		}, Said: "messaging.xml:30"}},
-		Mirror: &broker.Mirror{Prefix: "mirror.", Said: "messaging.xml:38"},
+		Mirror: &master.Mirror{Prefix: "mirror.", Said: "messaging.xml:38"},
 	}
 	if !reflect.DeepEqual(c.Virtual, want) {
 		t.Errorf("got  %+v\nwant %+v", c.Virtual, want)
@@ -130,7 +130,7 @@ func TestMessaging(t *testing.T) {
 	if !reflect.DeepEqual(c.Destinations, []message.Destination{queue("in"), {Kind: message.Topic, Name: "news"}}) {
 		t.Errorf("destinations %v", c.Destinations)
 	}
-	if c.Stamp != (broker.Stamp{On: true, FutureOnly: true, MaxTTL: time.Hour}) || c.Force != broker.AlwaysPersistent {
+	if c.Stamp != (master.Stamp{On: true, FutureOnly: true, MaxTTL: time.Hour}) || c.Force != master.AlwaysPersistent {
 		t.Errorf("stamp %+v, force %v", c.Stamp, c.Force)
 	}
 	if !c.NoScheduler || c.MaxRepeat != 100 || !c.NoAdvisories || c.GCPeriod != 10*time.Second || c.GCSweep != 5 || c.IdleDurables != 24*time.Hour {
@@ -145,7 +145,7 @@ func TestExplain(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := c.Policies.Explain(message.Destination{Kind: message.Queue, Name: "orders.eu"})
-	if x.Entry != (broker.Held{Pattern: "orders.>", At: "messaging.xml:9"}) || x.Redelivery != (broker.Held{Pattern: "orders.>", At: "messaging.xml:16"}) {
+	if x.Entry != (master.Held{Pattern: "orders.>", At: "messaging.xml:9"}) || x.Redelivery != (master.Held{Pattern: "orders.>", At: "messaging.xml:16"}) {
 		t.Errorf("entry %+v, redelivery %+v", x.Entry, x.Redelivery)
 	}
 	from := map[string]string{}

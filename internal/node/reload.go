@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
@@ -79,12 +80,12 @@ func newWarnings(old, next *config.Report) (texts []string) {
 
 // passTo passes the candidate's rules to a method of the broker, if this node is the master. If the
 // broker cannot apply the rules during this term, passTo marks the candidate as needing a restart.
-func (c *candidate) passTo(n *Node, method func(*broker.Broker, broker.Rules) error) error {
+func (c *candidate) passTo(n *Node, method func(*master.Broker, master.Rules) error) error {
 	b, err := n.masterBroker()
 	if err == nil {
-		err = method(b, broker.Rules{Policies: c.messaging.Policies, Virtual: c.messaging.Virtual, Destinations: c.messaging.Destinations})
+		err = method(b, master.Rules{Policies: c.messaging.Policies, Virtual: c.messaging.Virtual, Destinations: c.messaging.Destinations})
 	}
-	if e, ok := errors.AsType[*broker.PriorityError](err); ok {
+	if e, ok := errors.AsType[*master.PriorityError](err); ok {
 		c.refuse("prioritizedMessages", e)
 		return nil
 	}
@@ -118,7 +119,7 @@ func (n *Node) DiffConfig() (console.ConfigDiff, error) {
 	defer n.reload.serial.Unlock()
 	c, err := n.readCandidate()
 	if err == nil && !c.diff.Restart {
-		err = cmp.Or(n.checkAccess(c.cfg), c.passTo(n, (*broker.Broker).CheckReload))
+		err = cmp.Or(n.checkAccess(c.cfg), c.passTo(n, (*master.Broker).CheckReload))
 	}
 	if err != nil {
 		return console.ConfigDiff{}, fmt.Errorf("cannot load the configuration: %w", err)
@@ -164,7 +165,7 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 	}
 	var access []console.ConfigChange
 	if err == nil && !c.diff.Restart {
-		err = c.passTo(n, (*broker.Broker).CheckReload)
+		err = c.passTo(n, (*master.Broker).CheckReload)
 	}
 	switch {
 	case err != nil, c.diff.Restart:
@@ -198,7 +199,7 @@ func (n *Node) apply(c *candidate, force bool) error {
 		return errDrops
 	}
 	if !c.diff.Restart && len(c.diff.Changes) > 0 {
-		if err := c.passTo(n, (*broker.Broker).Reload); err != nil {
+		if err := c.passTo(n, (*master.Broker).Reload); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
@@ -23,7 +23,7 @@ import (
 
 // dropSettings holds the settings whose change can drop pending messages. It has no secrets.
 type dropSettings struct {
-	Policies   broker.Policies
+	Policies   master.Policies
 	Connectors []connectorRoute
 	Retention  retentionSettings
 	Routes     string // a hash of the virtual destinations
@@ -132,7 +132,7 @@ func (n *Node) drops(next *dropSettings) []string {
 			return append(lines, others...)
 		}
 	}
-	return append(broker.StoredDrops(queues, old.Policies, next.Policies), others...)
+	return append(master.StoredDrops(queues, old.Policies, next.Policies), others...)
 }
 
 // queuesAfterCommits returns the queues, and counts the sends of prepared XA branches as pending. No limit can refuse their commit.
@@ -156,7 +156,7 @@ func queuesAfterCommits(st *store.Store) []store.QueueInfo {
 
 // waitsForSpace reports whether stored messages may be waiting for a full queue. Their final destination depends on
 // too many rules to predict.
-func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *broker.Policies) bool {
+func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *master.Policies) bool {
 	if b, err := n.masterBroker(); err == nil && b.HoldsDeadLetters() || policies.HasFull(queues) {
 		return true
 	}

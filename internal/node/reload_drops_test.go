@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -32,8 +33,8 @@ func FuzzDropSettings(f *testing.F) {
 			t.Error("the policies differ from themselves")
 		}
 		routeDrops(stored, &s, &dropSettings{})
-		broker.StoredDrops(stored, broker.Policies{}, s.Policies)
-		if lines := broker.StoredDrops(stored, s.Policies, s.Policies); len(lines) > 0 {
+		master.StoredDrops(stored, master.Policies{}, s.Policies)
+		if lines := master.StoredDrops(stored, s.Policies, s.Policies); len(lines) > 0 {
 			t.Errorf("unchanged policies drop messages: %q", lines)
 		}
 	})
@@ -57,7 +58,7 @@ func TestDropsCountPreparedSends(t *testing.T) {
 	xid, done := store.Xid{Format: 1, Global: "g"}, make(chan error, 1)
 	tx, err := c.Branch(xid, false)
 	must(err)
-	for _, in := range []*broker.Tx{nil, tx, tx} {
+	for _, in := range []broker.Tx{nil, tx, tx} {
 		m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Body: make([]byte, 1000)}
 		must(c.Send(m, in, func(err error) { done <- err }))
 		must(<-done)
@@ -66,9 +67,9 @@ func TestDropsCountPreparedSends(t *testing.T) {
 	must(<-done)
 	for _, m := range all {
 		m.await("the branch is prepared", func(console.Status) bool { return len(m.store.Branches()) == 1 })
-		for want, p := range map[string]broker.Policy{"1 of 3": {QueueMessages: 2}, "the oldest of 3": {QueueBytes: 2500}, "": {QueueMessages: 3}} {
-			p.Overflow = broker.OverflowDropOldest
-			got := strings.Join(m.drops(&dropSettings{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}), "\n")
+		for want, p := range map[string]master.Policy{"1 of 3": {QueueMessages: 2}, "the oldest of 3": {QueueBytes: 2500}, "": {QueueMessages: 3}} {
+			p.Overflow = master.OverflowDropOldest
+			got := strings.Join(m.drops(&dropSettings{Policies: master.Policies{Default: &master.Entry{Policy: p}}}), "\n")
 			if !strings.Contains(got, want) || want == "" && got != "" {
 				t.Errorf("%s: got %q, want %q", m.name, got, want)
 			}

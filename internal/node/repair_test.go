@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/config"
@@ -47,13 +47,13 @@ func TestLostMessageBlocksNothing(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	n := runNode(t, World{}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": freeAddresses(t, 1)[0], "console": "off"}})
-	var b *broker.Broker
+	var b *master.Broker
 	browse := func() (ids []string) {
 		n.awaitReady()
 		n.mu.Lock()
 		b = n.mu.broker
 		n.mu.Unlock()
-		for q := (broker.Question{}); ; { // a page has a time limit
+		for q := (master.Question{}); ; { // a page has a time limit
 			page, err := b.Browse(ctx, "a", q)
 			if err != nil {
 				t.Fatal(err)
@@ -66,8 +66,8 @@ func TestLostMessageBlocksNothing(t *testing.T) {
 			}
 		}
 	}
-	expect := func(done int) func(broker.Change, error) {
-		return func(c broker.Change, err error) {
+	expect := func(done int) func(master.Change, error) {
+		return func(c master.Change, err error) {
 			t.Helper()
 			if err != nil || c.Done != done {
 				t.Fatalf("%+v, %v, want %d messages", c, err, done)
@@ -89,16 +89,16 @@ func TestLostMessageBlocksNothing(t *testing.T) {
 	if got := browse(); !slices.Contains(got, ids[4]) {
 		t.Fatalf("the browser sees only %v", got)
 	}
-	expect(5)(b.Remove(ctx, "a", broker.Selection{}))
+	expect(5)(b.Remove(ctx, "a", master.Selection{}))
 	expect(5)(b.RestoreFromBin(ctx, uint64(n.store.InBin()[0].ID)))
-	expect(2)(b.Move(ctx, "a", broker.Selection{Most: 2}, message.Destination{Kind: message.Queue, Name: "b"}))
+	expect(2)(b.Move(ctx, "a", master.Selection{Most: 2}, message.Destination{Kind: message.Queue, Name: "b"}))
 	n.client().subscribe("/queue/a")(blockBody(3), blockBody(4))
 	n.client().subscribe("/queue/b")(blockBody(0), blockBody(2))
 	eventually(t, "the message is reported", func() bool {
 		d := n.damage()
 		return d.Lost == 1 && strings.Contains(d.Problem, ids[1]) && strings.Contains(n.logged(), `not delivered" id=`+ids[1])
 	})
-	expect(1)(b.Remove(ctx, "a", broker.Selection{ID: ids[1]}))
+	expect(1)(b.Remove(ctx, "a", master.Selection{ID: ids[1]}))
 	eventually(t, "the report ends", func() bool { return n.damage().Problem == "" })
 }
 

@@ -21,7 +21,7 @@ const (
 // A roleLoop starts and stops services as the raft role of this node changes.
 type roleLoop struct {
 	n           *Node
-	master      *master
+	master      *masterRole
 	leader      replica.ID // current master if this node is a slave, otherwise 0
 	replicas    int        // cluster size that was last logged
 	outage      outage

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -13,7 +13,7 @@ import (
 type running struct {
 	cfg       *config.Config
 	report    *config.Report // loaded with cfg
-	messaging broker.Config  // without the fields that depend on the term as master
+	messaging master.Config  // without the fields that depend on the term as master
 }
 
 // reloadState coordinates the reloads of a node. The mutexes are listed in locking order.

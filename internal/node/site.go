@@ -20,7 +20,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
@@ -368,7 +368,7 @@ func (f *standbySite) Status() console.Status {
 }
 
 // Serving implements model.Node.
-func (f *standbySite) Serving() (*broker.Broker, error) { return nil, errStandby }
+func (f *standbySite) Serving() (*master.Broker, error) { return nil, errStandby }
 
 // Transfer implements console.Node.
 func (f *standbySite) Transfer(context.Context, string) error { return errStandby }

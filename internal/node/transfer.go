@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -43,7 +44,7 @@ type transferRequest struct {
 // other node can take over, this node remains master and its clients stay connected. Status has the
 // report afterwards. Transfer must not be called by the role loop.
 //
-// Transfer honours a broker.Review. Unless it is forced, it is refused while it would discard a backlog,
+// Transfer honours a master.Review. Unless it is forced, it is refused while it would discard a backlog,
 // and it returns an error if it has discarded one all the same.
 //
 // If this node is the preferred master, the preference is suspended until the node restarts or
@@ -52,7 +53,7 @@ func (n *Node) Transfer(ctx context.Context, to string) error { return n.transfe
 
 // acceptingLoss returns the context of a transfer that must happen even if it discards a backlog.
 func acceptingLoss(ctx context.Context) context.Context {
-	return broker.WithReview(ctx, &broker.Review{Force: true})
+	return master.WithReview(ctx, &master.Review{Force: true})
 }
 
 // transferTo implements Transfer. The node's own transfers do not suspend the preference, and their
@@ -65,7 +66,7 @@ func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error
 	if err != nil {
 		return err
 	}
-	request := transferRequest{to: target, done: make(chan error, 1), byOperator: byOperator, lossless: !broker.ReviewOf(ctx).Force}
+	request := transferRequest{to: target, done: make(chan error, 1), byOperator: byOperator, lossless: !master.ReviewOf(ctx).Force}
 	request.deadline, _ = ctx.Deadline()
 	term := n.replica.Status().Term
 	select {
@@ -96,7 +97,7 @@ func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error
 
 // reviewTransfer returns an error if an operator's transfer must not begin.
 func (n *Node) reviewTransfer(ctx context.Context) error {
-	review := broker.ReviewOf(ctx)
+	review := master.ReviewOf(ctx)
 	if review.Force && !review.DryRun {
 		return nil
 	}
@@ -105,7 +106,7 @@ func (n *Node) reviewTransfer(ctx context.Context) error {
 	case loss != "" && !review.Force:
 		return errors.New(loss)
 	case review.DryRun:
-		return broker.ErrDryRun
+		return master.ErrDryRun
 	}
 	return nil
 }
@@ -255,8 +256,8 @@ func (n *Node) outlastElection(ctx context.Context) {
 // handOver disconnects the clients and writes the volatile state to the log. If it reports true,
 // the broker serves no more and must be stopped.
 // r is nil if this node leads without serving, and nothing then changes. lossless is as in transferRequest, and excess is
-// broker.HandoverReport.Excess.
-func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, excess int64, begun bool) {
+// master.HandoverReport.Excess.
+func (r *masterRole) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, excess int64, begun bool) {
 	if r == nil {
 		return report, 0, false
 	}
@@ -311,7 +312,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 }
 
 // whileLeading returns a context that ends when this node no longer leads in r's term.
-func (r *master) whileLeading(ctx context.Context) (context.Context, func()) {
+func (r *masterRole) whileLeading(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
@@ -348,7 +349,7 @@ func (n *Node) whileAdvancing(ctx context.Context, applied func() uint64, export
 
 // stopBridgesAndExpiry stops the node's own clients of the broker. They may wait for unreadable notes, whose repair
 // may need this transfer. PrepareStop ends that wait.
-func (r *master) stopBridgesAndExpiry() {
+func (r *masterRole) stopBridgesAndExpiry() {
 	defer time.AfterFunc(timing.Timeout(exportTimeout), r.broker.PrepareStop).Stop()
 	r.networks.stop()
 	if r.stopExpiry != nil {
@@ -357,25 +358,25 @@ func (r *master) stopBridgesAndExpiry() {
 }
 
 // beginHandover waits for the acknowledgements. A slow disk gets only a small handover to write.
-func (r *master) beginHandover(ctx context.Context, lossless bool) {
+func (r *masterRole) beginHandover(ctx context.Context, lossless bool) {
 	st := r.n.replica.Status()
-	o := broker.HandoverOptions{Lossless: lossless}
+	o := master.HandoverOptions{Lossless: lossless}
 	if st.Hindered != "" && (lossless || describeLoss(&st, r.broker.HandoverSize) == "") {
-		o = broker.HandoverOptions{Lossless: true, Size: 2 * bytesPerFlush}
+		o = master.HandoverOptions{Lossless: true, Size: 2 * bytesPerFlush}
 	}
 	r.broker.BeginHandover(ctx, o)
 }
 
 // passOn hands over the volatile state of a master that cannot serve, although its log works. Even a master whose
 // promotion has failed has the only copy of that state.
-func (r *master) passOn(ctx context.Context) {
+func (r *masterRole) passOn(ctx context.Context) {
 	if report, _, _ := r.handOver(ctx, time.Time{}, false); report != (console.Handover{}) {
 		r.n.recordTransfer(report)
 	}
 }
 
 // withoutHandover returns the report of a transfer that passes nothing on. r may be nil.
-func (r *master) withoutHandover(why error) console.Handover {
+func (r *masterRole) withoutHandover(why error) console.Handover {
 	if r == nil {
 		return console.Handover{}
 	}

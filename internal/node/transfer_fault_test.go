@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -121,21 +122,21 @@ func (unreadableStore) Load(store.QueueID, store.Pos, int, int) ([]store.Stored,
 
 func TestUnreadableNotesDoNotHoldUpATransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		connect := func(b *broker.Broker) *broker.Conn {
+		connect := func(b *master.Broker) broker.Conn {
 			c, err := b.Connect(broker.ConnInfo{ClientID: "c"}, solo.Idle{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			return c
 		}
-		first := solo.Start(t, broker.Config{})
+		first := solo.Start(t, master.Config{})
 		if err := connect(first.Broker).Note("c", "note", nil); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		first.Broker.Stop(broker.ErrUnknown)
 
-		r := &master{broker: broker.New(broker.Config{Store: unreadableStore{first.Store}})}
+		r := &masterRole{broker: master.New(master.Config{Store: unreadableStore{first.Store}})}
 		if err := r.broker.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -162,7 +163,7 @@ func TestUnreadableNotesDoNotHoldUpATransfer(t *testing.T) {
 func TestExportEndsWithTheLeadership(t *testing.T) {
 	t.Parallel()
 	all := runPeers(t, 3, World{}, nil)
-	r := &master{n: all[0].Node, term: all[0].replica.Status().Term}
+	r := &masterRole{n: all[0].Node, term: all[0].replica.Status().Term}
 	ctx, cancel := r.whileLeading(t.Context())
 	defer cancel()
 	dialSTOMP(all[0]).send("/queue/a", "the node still leads")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/protocol/stomp"
@@ -26,9 +26,9 @@ type testBroker struct {
 	urls map[string]string // by scheme
 }
 
-func open(t testing.TB) *testBroker { return openWith(t, broker.Config{}) }
+func open(t testing.TB) *testBroker { return openWith(t, master.Config{}) }
 
-func openWith(t testing.TB, cfg broker.Config) *testBroker {
+func openWith(t testing.TB, cfg master.Config) *testBroker {
 	n := solo.Start(t, cfg)
 	h := &testBroker{Node: n}
 	h.urls = map[string]string{
@@ -279,7 +279,7 @@ func TestForbiddenTemporaryDestination(t *testing.T) {
 	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Default: &access.Entry{Write: all, Admin: all}, Temp: &access.Entry{}}}
 	connected, lost := context.WithCancel(t.Context())
 	defer lost()
-	u := openWith(t, broker.Config{Access: func() *access.Guard { return guard }}).dial(t, "tcp", client.Options{Changed: func(e client.Event) {
+	u := openWith(t, master.Config{Access: func() *access.Guard { return guard }}).dial(t, "tcp", client.Options{Changed: func(e client.Event) {
 		if e.Err != nil {
 			lost()
 		}

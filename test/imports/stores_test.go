@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/migrate"
 	"github.com/quorate/quorate/internal/migrate/amqstore"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
@@ -226,7 +226,7 @@ func imported(t *testing.T, data string) string {
 			t.Errorf("damage: %v", s.Damage)
 		}
 	}
-	url := oldstore.Target(t, broker.Config{})
+	url := oldstore.Target(t, master.Config{})
 	results, err := migrate.Import(t.Context(), migrate.ImportOptions{To: migrate.Broker{URL: url}, Stores: source.Stores})
 	check(t, err)
 	for _, r := range results {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/protocol/amqp"
 	"github.com/quorate/quorate/internal/protocol/mqtt"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -80,7 +80,7 @@ func (s sent) expected() bool { return s.colour == "red" && !s.expired && s.dela
 func TestArbitraryPayloads(t *testing.T) {
 	seed.Each(t, 4, func(t *testing.T, n uint64) {
 		g := &generator{Rand: rand.New(rand.NewPCG(n, 0))}
-		node := solo.Start(t, broker.Config{})
+		node := solo.Start(t, master.Config{})
 		stompPort := stompClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, node.Broker, stomp.Options{}) }))
 		protocols := []protocol{
 			openwireClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, node.Broker, openwire.Options{}) })),

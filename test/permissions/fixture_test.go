@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/amqp"
@@ -41,7 +41,7 @@ type fixture struct {
 	*station.Station
 	t       *testing.T
 	guard   atomic.Pointer[access.Guard]
-	bridged *broker.Broker // the broker whose bridge fetches messages, or nil
+	bridged *master.Broker // the broker whose bridge fetches messages, or nil
 
 	virtualTopics bool // MQTT subscriptions use the queues of virtual topics
 }
@@ -57,12 +57,12 @@ func topic(name string) message.Destination {
 func newFixture(t *testing.T, groupsOfAnn string) *fixture {
 	f := &fixture{t: t}
 	f.guard.Store(guardWith(groupsOfAnn))
-	cfg := broker.Config{Access: f.guard.Load, UserIDs: true}
+	cfg := master.Config{Access: f.guard.Load, UserIDs: true}
 	// MQTT clients can send only to topics, and the bridge forwards only queues. A composite topic
 	// and a composite queue therefore forward to the same queue, which a test can browse.
 	for from, to := range map[string]string{"shop.orders": "shop.received", "public.new": "shop.created", "public.replies": "public.answers"} {
 		for _, d := range []message.Destination{queue(from), topic(from)} {
-			cfg.Virtual.Composites = append(cfg.Virtual.Composites, broker.Composite{Destination: d, ForwardOnly: true, Forward: []broker.Forward{{Destination: queue(to)}}})
+			cfg.Virtual.Composites = append(cfg.Virtual.Composites, master.Composite{Destination: d, ForwardOnly: true, Forward: []master.Forward{{Destination: queue(to)}}})
 		}
 	}
 	f.Station = station.New(t, cfg)
@@ -125,7 +125,7 @@ func (f *fixture) await(label string, holds func() bool) {
 func (f *fixture) post(m message.Message) {
 	f.t.Helper()
 	m.Persistent, m.Format, m.Body = true, message.Text, []byte("text")
-	_, err := f.Broker.Post(broker.WithUser(f.context(), "ann"), &m)
+	_, err := f.Broker.Post(master.WithUser(f.context(), "ann"), &m)
 	f.must(err)
 }
 
@@ -136,7 +136,7 @@ func (f *fixture) messages(name string) (all []*message.Message) {
 	if _, exists := f.Broker.Destination(queue(name)); !exists {
 		return nil
 	}
-	for q := (broker.Question{}); ; { // a page has a time limit
+	for q := (master.Question{}); ; { // a page has a time limit
 		page, err := f.Broker.Browse(f.context(), name, q)
 		f.must(err)
 		for _, seen := range page.Messages {
@@ -148,7 +148,7 @@ func (f *fixture) messages(name string) (all []*message.Message) {
 	}
 }
 
-func (f *fixture) jobs() []broker.Job {
+func (f *fixture) jobs() []master.Job {
 	f.t.Helper()
 	jobs, err := f.Broker.Jobs(store.JobPos{}, 10)
 	f.must(err)

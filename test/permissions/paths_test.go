@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	ow "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -201,7 +201,7 @@ func byRetry(f *fixture, o operation) func() {
 // byBridge has another broker connect as ann. That broker forwards the operation's message, or
 // consumes from a queue.
 func byBridge(f *fixture, o operation) func() {
-	other := solo.Start(f.t, broker.Config{Name: "other", NoScheduler: true})
+	other := solo.Start(f.t, master.Config{Name: "other", NoScheduler: true})
 	var serving sync.WaitGroup
 	network := bridge.New(bridge.Near{Name: "other", Logger: slog.New(slog.DiscardHandler), Durable: func() []bridge.Durable { return nil }, Dial: func() net.Conn {
 		near, far := net.Pipe()
@@ -228,7 +228,7 @@ func byBridge(f *fixture, o operation) func() {
 	if o.name == "receive" {
 		f.bridged = other.Broker
 		f.await("the subscription", func() bool {
-			return network.Bridges()[0].Trouble != "" || slices.ContainsFunc(f.Broker.Destinations(), func(d broker.DestinationStats) bool {
+			return network.Bridges()[0].Trouble != "" || slices.ContainsFunc(f.Broker.Destinations(), func(d master.DestinationStats) bool {
 				return d.Destination == queue("shop.stock") && d.Consumers > 0
 			})
 		})

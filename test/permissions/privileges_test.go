@@ -92,9 +92,9 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 		})
 	case *ast.AssignStmt:
 		target := types.ExprString(n.Lhs[0])
-		return strings.HasSuffix(target, ".Trusted") || pkg == "broker" && strings.HasSuffix(target, ".from") && types.ExprString(n.Rhs[0]) == "nil"
+		return strings.HasSuffix(target, ".Trusted") || pkg == "master" && strings.HasSuffix(target, ".from") && types.ExprString(n.Rhs[0]) == "nil"
 	case *ast.SelectorExpr:
-		return pkg == "broker" && strings.HasSuffix(types.ExprString(n), "scheduler.c")
+		return pkg == "master" && strings.HasSuffix(types.ExprString(n), "scheduler.c")
 	case *ast.Ident:
 		return pkg == "mqtt" && n.Name == "asBroker"
 	case *ast.CallExpr:
@@ -103,9 +103,9 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 		case "Post":
 			return len(n.Args) == 2
 		case "internalConn", "newConn", "postAll":
-			return pkg == "broker"
+			return pkg == "master"
 		case "route", "routeFor":
-			return pkg == "broker" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"
+			return pkg == "master" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"
 		}
 	}
 	return false

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	amqpserver "github.com/quorate/quorate/internal/protocol/amqp"
 	mqttserver "github.com/quorate/quorate/internal/protocol/mqtt"
@@ -122,7 +122,7 @@ func exchange(t *testing.T, protocols []protocol, c sent, topic string, wait tim
 
 // serve starts a broker with connectors for all protocols.
 func serve(t *testing.T) []protocol {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	return []protocol{
 		openwire(n.Serve(func(ctx context.Context, conn net.Conn) {
 			_ = openwireserver.Serve(ctx, conn, n.Broker, openwireserver.Options{})

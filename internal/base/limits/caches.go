@@ -3,9 +3,9 @@ package limits
 var caches = []Limit{
 	{Resource: "Authorization entries by destination", Scope: "node", Value: PermissionMemory.Base, Unit: Bytes,
 		Beyond: "The cache is emptied."},
-	{Resource: "Cached routes, counted by their targets", Scope: "broker", Source: "broker.maxRoutes",
+	{Resource: "Cached routes, counted by their targets", Scope: "broker", Source: "broker/master.maxRoutes",
 		Beyond: "The cache is emptied."},
-	{Resource: "Cached selectors of a virtual topic's queue", Scope: "queue", Source: "broker.maxQueueSelectors",
+	{Resource: "Cached selectors of a virtual topic's queue", Scope: "queue", Source: "broker/master.maxQueueSelectors",
 		Beyond: "The queue receives every message of its virtual topic."},
 	{Resource: "Cached selectors, compiled", Scope: "broker", Value: SelectorMemory.Base, Unit: Bytes,
 		Beyond: "The queue receives every message of its virtual topic."},
@@ -25,7 +25,7 @@ var caches = []Limit{
 		Beyond: "The queues with the lowest load lose their history."},
 	{Resource: "History for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
 		Beyond: "The oldest events are overwritten."},
-	{Resource: "Messages that `quorate message trace` shows for a W3C trace id", Scope: "request", Source: "broker.maxTraceContexts",
+	{Resource: "Messages that `quorate message trace` shows for a W3C trace id", Scope: "request", Source: "broker/master.maxTraceContexts",
 		Beyond: "The events of later messages are omitted."},
 }
 

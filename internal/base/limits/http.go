@@ -29,7 +29,7 @@ var http = []Limit{
 		Beyond: "The result is truncated."},
 	{Resource: "Map or stream body that the console decodes", Scope: "message", Source: "console/model.maxDecoded", Unit: Bytes,
 		Beyond: "The API returns the body as bytes."},
-	{Resource: "Dead letter groups", Scope: "request", Source: "broker.maxGroupsPerScan",
+	{Resource: "Dead letter groups", Scope: "request", Source: "broker/master.maxGroupsPerScan",
 		Beyond: "The response has the position at which the next request continues."},
 	{Resource: "Audit log searched by `/api/v1/audit`", Scope: "request", Source: "console/audit.maxScan", Unit: Bytes,
 		Beyond: "The response has the position at which the next request continues."},

@@ -1,10 +1,16 @@
 package relaywire
 
 import (
+	"cmp"
 	"fmt"
+	"os"
+	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // TestReleasedEncodings guards the numbers and the field order that released nodes use.
@@ -20,6 +26,47 @@ func TestReleasedEncodings(t *testing.T) {
 	} {
 		if fmt.Sprintf("%x", got) != want {
 			t.Errorf("got %x, want %s", got, want)
+		}
+	}
+}
+
+// Go's field names are part of the protocol, because CBOR encodes them. A new field is harmless. To rename a
+// field, give it a tag with the name that is listed here.
+func TestReleasedFieldNames(t *testing.T) {
+	released, err := os.ReadFile("testdata/fields.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	current := map[string]bool{}
+	for _, v := range []any{
+		Hello{}, Join{}, SavedConn{}, Notice{}, Error{}, wireEvent{}, ConnEnd{}, Subscribed{}, BranchNumbers{}, TempRequest{},
+		RetainedTopics{}, RetainedRequest{}, RetainedPage{}, store.Subscription{}, store.Branch{}, session.Change{},
+	} {
+		addFields(current, reflect.TypeOf(v))
+	}
+	for line := range strings.Lines(string(released)) {
+		fields := strings.Fields(line)
+		for _, name := range fields[1:] {
+			if !current[fields[0]+"."+name] {
+				t.Errorf("%s no longer has the field %s", fields[0], name)
+			}
+		}
+	}
+}
+
+// addFields adds the encoded fields of a type, and of the types within it, as "Type.name".
+func addFields(all map[string]bool, typ reflect.Type) {
+	switch typ.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		addFields(all, typ.Elem())
+	case reflect.Struct:
+		owner, _, _ := strings.Cut(typ.String(), "[")
+		for f := range typ.Fields() {
+			tag, _, _ := strings.Cut(f.Tag.Get("cbor"), ",")
+			if key := owner + "." + cmp.Or(tag, f.Name); f.IsExported() && !all[key] {
+				all[key] = true
+				addFields(all, f.Type)
+			}
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package relaywire defines the frames of a relay stream, which connects an edge to the master.
-// internal/broker/EDGES.md describes the protocol.
+// The DESIGN.md of package edge describes the protocol.
 //
 // Requests, answers and deliveries are frequent and have their own encodings. All other values are
 // CBOR maps with field names, so a field must keep its name. A later version may add fields, frames,

@@ -22,7 +22,7 @@ type Login struct {
 }
 
 // A SavedConn is the state that an edge sends to a new master for one connection.
-type SavedConn[Spec any] struct {
+type SavedConn struct {
 	Number       uint64
 	Login        Login
 	Weak         bool // the previous master may have closed the connection at the edge's request
@@ -33,18 +33,18 @@ type SavedConn[Spec any] struct {
 	Unwritten    int64 // bytes of deliveries that count against the connection's budget
 	Temps        []message.Destination
 	Producers    map[string]message.Destination // nil if the protocol has announced none
-	Subs         []SavedSub[Spec]
+	Subs         []SavedSub
 	Will         *Will // nil if the client has none
 }
 
-// A SavedSub is the state of one subscription. Spec is the broker's description of it.
-type SavedSub[Spec any] struct {
+// A SavedSub is the state of one subscription.
+type SavedSub struct {
 	Number    uint64
 	Line      uint64
 	Rank      uint64 // orders the subscriptions of all edges by age, for exclusive consumers
-	Spec      Spec   // with the current prefetch
-	Weak      bool   // the previous master may have closed the subscription at the edge's request
-	NoLocal   *bool  // the argument of the last SetNoLocal
+	Spec      SavedSpec
+	Weak      bool  // the previous master may have closed the subscription at the edge's request
+	NoLocal   *bool // the argument of the last SetNoLocal
 	Suspended int64
 	Claims    []byte // see Claim.Append
 

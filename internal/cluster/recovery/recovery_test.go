@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -115,7 +116,7 @@ func TestRecoverWithoutExchange(t *testing.T) {
 }
 
 func TestBrokersOwnRecordsAreNoBacklog(t *testing.T) {
-	s := solo.Start(t, broker.Config{})
+	s := solo.Start(t, master.Config{})
 	s.Broker.Stop(broker.ErrUnknown)
 	apply := func(b *store.Batch) {
 		done := make(chan error, 1)

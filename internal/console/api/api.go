@@ -19,7 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -209,7 +209,7 @@ func (c *call) number(name string, maxValue int) (int, error) {
 }
 
 // broker returns the master's broker.
-func (c *call) broker() (*broker.Broker, error) {
+func (c *call) broker() (*master.Broker, error) {
 	b, err := c.s.Serving()
 	if errors.Is(err, console.ErrNotMaster) {
 		err = c.s.Elsewhere(err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
@@ -51,7 +52,7 @@ func (u *user) want(code int, method, path, body string) {
 	}
 }
 
-func newUser(t *testing.T) *user { return &user{station.New(t, broker.Config{}), t} }
+func newUser(t *testing.T) *user { return &user{station.New(t, master.Config{}), t} }
 
 // TestDestinations creates, searches, sorts, pages and deletes destinations.
 func TestDestinations(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -16,7 +16,7 @@ import (
 // TestBin checks that an operator can restore purged messages, and that only an administrator can
 // restore or permanently delete a deleted queue.
 func TestBin(t *testing.T) {
-	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
+	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}}), t}
 	u.Send(t, "orders", "1")
 	u.Send(t, "bills", "2")
 	u.want(204, "POST", "/queues/orders/purge", "")
@@ -55,7 +55,7 @@ func TestBin(t *testing.T) {
 
 // The non-persistent messages of a deleted subscription have their own entry, and the topic still exists.
 func TestOnlyAnAdminRestoresADeletedSubscription(t *testing.T) {
-	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
+	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}}), t}
 	subscribe := func() { u.want(204, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"news"}`) }
 	subscribe()
 	if _, err := u.Broker.Post(t.Context(), &message.Message{Destination: message.Destination{Kind: message.Topic, Name: "news"}}); err != nil {

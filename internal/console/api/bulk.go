@@ -4,15 +4,15 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 )
 
 // runBulkOp applies an operation to the selected messages of a queue. If hasTarget is set, it calls
 // withTarget[0] with the target destination (move and copy). Otherwise it calls inPlace.
-func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, broker.Selection) (broker.Change, error),
-	withTarget ...func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (any, error) {
+func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, master.Selection) (master.Change, error),
+	withTarget ...func(context.Context, string, master.Selection, message.Destination) (master.Change, error)) (any, error) {
 	var s Selection
 	if err := c.read(&s); err != nil {
 		return nil, err
@@ -21,7 +21,7 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, b
 	if err != nil {
 		return nil, err
 	}
-	var done broker.Change
+	var done master.Change
 	if hasTarget {
 		to, err := message.ParseDestination(s.To)
 		if err != nil {
@@ -39,20 +39,20 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, b
 
 // selection validates and converts s. It rejects an empty selection, so that a mistake cannot
 // select the whole queue.
-func (s *Selection) selection() (broker.Selection, error) {
+func (s *Selection) selection() (master.Selection, error) {
 	some := s.Places != nil || s.ID != "" || s.Selector != "" || s.DeadLetterGroup != ""
 	if some == s.All {
-		return broker.Selection{}, fmt.Errorf("%w: specify either places, id, selector or deadLetterGroup, or \"all\": true", model.ErrBad)
+		return master.Selection{}, fmt.Errorf("%w: specify either places, id, selector or deadLetterGroup, or \"all\": true", model.ErrBad)
 	}
 	if s.Most < 0 {
-		return broker.Selection{}, fmt.Errorf("%w: the field \"most\" must not be negative", model.ErrBad)
+		return master.Selection{}, fmt.Errorf("%w: the field \"most\" must not be negative", model.ErrBad)
 	}
-	sel := broker.Selection{ID: s.ID, Selector: s.Selector, UpTo: broker.Place(s.UpTo), Most: s.Most, DeadLetterGroup: s.DeadLetterGroup}
+	sel := master.Selection{ID: s.ID, Selector: s.Selector, UpTo: master.Place(s.UpTo), Most: s.Most, DeadLetterGroup: s.DeadLetterGroup}
 	for _, p := range s.Places {
-		sel.Places = append(sel.Places, broker.Place(p))
+		sel.Places = append(sel.Places, master.Place(p))
 	}
 	if s.Places != nil && sel.Places == nil {
-		sel.Places = []broker.Place{}
+		sel.Places = []master.Place{}
 	}
 	return sel, nil
 }

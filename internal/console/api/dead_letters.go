@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -17,7 +17,7 @@ type DeadLetterGroups struct {
 }
 
 // A DeadLetterGroup describes dead letters that have the same origin and cause. See
-// broker.DeadLetterGroup.
+// master.DeadLetterGroup.
 type DeadLetterGroup struct {
 	ID           string    `json:"id"`
 	Original     string    `json:"original,omitempty"`
@@ -50,8 +50,8 @@ func deadLetterGroups(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	scan, err := b.DeadLetterGroups(c.Context(), c.PathValue("name"), broker.GroupQuery{
-		By: broker.Grouping(c.FormValue("by")), Only: c.FormValue("group"), After: broker.Place(c.FormValue("after")), UpTo: broker.Place(c.FormValue("upTo")),
+	scan, err := b.DeadLetterGroups(c.Context(), c.PathValue("name"), master.GroupQuery{
+		By: master.Grouping(c.FormValue("by")), Only: c.FormValue("group"), After: master.Place(c.FormValue("after")), UpTo: master.Place(c.FormValue("upTo")),
 	})
 	if err != nil {
 		return nil, err

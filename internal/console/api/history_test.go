@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -97,7 +98,7 @@ func TestOldestMessageOfAnyKind(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := u.Broker.Browse(t.Context(), to.Name, broker.Question{}); err != nil { // waits for the shard
+		if _, err := u.Broker.Browse(t.Context(), to.Name, master.Question{}); err != nil { // waits for the shard
 			t.Fatal(err)
 		}
 		if got, err := u.Broker.OldestMessage(t.Context(), to.Name); err != nil || !got.Sent.Equal(sent) {
@@ -129,7 +130,7 @@ func TestLastAcknowledgement(t *testing.T) {
 // BenchmarkHistorySample measures one sample of a broker with 100,000 queues that each have a
 // pending message. The metric %core is the share of one processor at one sample in five seconds.
 func BenchmarkHistorySample(b *testing.B) {
-	s := station.New(b, broker.Config{})
+	s := station.New(b, master.Config{})
 	header := (&message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Timestamp: 1}).AppendHeader(nil)
 	apply := func(batch *store.Batch) store.Result {
 		done := make(chan store.Result, 1)

@@ -7,7 +7,7 @@ import (
 	"encoding/json"
 	"io"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/console/model"
 )
@@ -18,7 +18,7 @@ const (
 )
 
 // fill converts a page, and returns its memory in bytes. It shortens a page of messages that expand greatly.
-func (out *Messages) fill(s *model.Session, page *broker.Page) (memory int) {
+func (out *Messages) fill(s *model.Session, page *master.Page) (memory int) {
 	out.Next, out.UpTo = string(page.Next), string(page.UpTo)
 	for i := range page.Messages {
 		if memory > maxPageMemory {
@@ -36,7 +36,7 @@ func (out *Messages) fill(s *model.Session, page *broker.Page) (memory int) {
 }
 
 // wholeMessage returns the response for one message with its whole body, and its memory in bytes.
-func wholeMessage(s *model.Session, seen *broker.Seen) (response any, memory int) {
+func wholeMessage(s *model.Session, seen *master.Seen) (response any, memory int) {
 	m := payload.Portable(seen.Message)
 	body := model.Read(m)
 	shown := messageOf(s, seen, bodyOf(body, bodyPart))

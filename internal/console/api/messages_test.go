@@ -8,14 +8,14 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 )
 
 func TestLargeBodyIsWrittenWhole(t *testing.T) {
 	for unit, format := range map[string]message.Format{"<€\"": message.Bytes, "\xff": message.Bytes, "caf\xe9": message.Text} {
-		seen := &broker.Seen{Message: &message.Message{Format: format, Body: bytes.Repeat([]byte(unit), bodyPart+1)}}
+		seen := &master.Seen{Message: &message.Message{Format: format, Body: bytes.Repeat([]byte(unit), bodyPart+1)}}
 		want, err := json.Marshal(messageOf(nil, seen, bodyOf(model.Read(seen.Message), math.MaxInt32)))
 		w := httptest.NewRecorder()
 		response, _ := wholeMessage(nil, seen)

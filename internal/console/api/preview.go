@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -13,7 +13,7 @@ import (
 // because a route without a dry run would ignore it and carry out the request.
 const previewPrefix = "/preview"
 
-// reviewed lists the routes whose operations honour a broker.Review. The value says whether the
+// reviewed lists the routes whose operations honour a master.Review. The value says whether the
 // request can be forced.
 var reviewed = map[string]bool{
 	"POST /cluster/transfer":             true,
@@ -46,12 +46,12 @@ func (p Preview) String() string {
 	if p.Permanent {
 		fate = "destroyed permanently"
 	}
-	return fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(broker.Change(p.Expected), p.Cause))
+	return fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(master.Change(p.Expected), p.Cause))
 }
 
 func (c *call) forced() bool { return c.URL.Query().Get("force") == "true" }
 
-// withPreviews passes a broker.Review to each reviewed route, and adds the route's preview.
+// withPreviews passes a master.Review to each reviewed route, and adds the route's preview.
 func withPreviews(all []route) []route {
 	var previews []route
 	for i, r := range all {
@@ -62,15 +62,15 @@ func withPreviews(all []route) []route {
 		if forcible {
 			all[i].query = append(slices.Clip(r.query), forceParameter)
 		}
-		run := func(c *call, review *broker.Review) (any, error) {
+		run := func(c *call, review *master.Review) (any, error) {
 			review.Force = c.forced()
-			c.Request = c.WithContext(broker.WithReview(c.Context(), review))
+			c.Request = c.WithContext(master.WithReview(c.Context(), review))
 			return r.do(c)
 		}
-		all[i].do = func(c *call) (any, error) { return run(c, new(broker.Review)) }
+		all[i].do = func(c *call) (any, error) { return run(c, new(master.Review)) }
 		previews = append(previews, route{r.method, previewPrefix + r.path, "preview: " + r.summary, r.role, all[i].query, r.in, Preview{}, func(c *call) (any, error) {
-			review := broker.Review{DryRun: true}
-			if _, err := run(c, &review); !errors.Is(err, broker.ErrDryRun) {
+			review := master.Review{DryRun: true}
+			if _, err := run(c, &review); !errors.Is(err, master.ErrDryRun) {
 				return nil, err
 			}
 			return Preview{Change(review.Expected), review.Permanent, review.Cause}, nil

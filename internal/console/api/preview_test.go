@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
 func TestPreviewsChangeNothing(t *testing.T) {
-	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
+	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}}), t}
 	u.want(204, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"t"}`)
 	for _, to := range []string{"queues/q", "queues/old", "topics/t"} {
 		u.want(200, "POST", "/"+to+"/messages", `{}`)
@@ -38,7 +38,7 @@ func TestPreviewsChangeNothing(t *testing.T) {
 }
 
 func TestRefusedAndIncompleteRequestsFail(t *testing.T) {
-	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour, Bytes: 1}}), t}
+	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour, Bytes: 1}}), t}
 	u.Send(t, "q", "1")
 	var failure struct{ Done api.Change }
 	if code := u.call("POST", "/queues/q/move", `{"all":true,"to":"topic://nobody"}`, &failure); code != 409 || failure.Done != (api.Change{Left: 1}) {

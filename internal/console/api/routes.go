@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -158,7 +158,7 @@ func (c *call) list(k message.Kind) (any, error) {
 }
 
 // addOldest sets each item's Oldest field to the send time of the destination's first message.
-func (c *call) addOldest(all []broker.DestinationStats, items []Destination) {
+func (c *call) addOldest(all []master.DestinationStats, items []Destination) {
 	var lookups sync.WaitGroup
 	for i := range all {
 		if all[i].Pending > 0 {
@@ -211,8 +211,8 @@ func consumersOf(c *call) (any, error) {
 }
 
 // browseQuery parses the parameters of a browse or count request.
-func (c *call) browseQuery() (q broker.Question, err error) {
-	q.After, q.Selector = broker.Place(c.FormValue("after")), withCorrelationID(c.FormValue("selector"), c.FormValue("correlationId"))
+func (c *call) browseQuery() (q master.Question, err error) {
+	q.After, q.Selector = master.Place(c.FormValue("after")), withCorrelationID(c.FormValue("selector"), c.FormValue("correlationId"))
 	if text := c.FormValue("text"); text != "" {
 		q.Match = func(m *message.Message) bool { return model.Contains(m, text) }
 	}
@@ -242,14 +242,14 @@ func showMessage(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	place := broker.Place(c.PathValue("place"))
+	place := master.Place(c.PathValue("place"))
 	before, err := place.Before()
 	if err != nil {
 		return nil, err
 	}
 	var out any
 	err = c.w.Browse(b.Budget(), func() (kept int, err error) {
-		page, err := c.page(b, broker.Question{After: before, Most: 1})
+		page, err := c.page(b, master.Question{After: before, Most: 1})
 		if err != nil {
 			return 0, err
 		}
@@ -374,13 +374,13 @@ func subscriptions(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []broker.DestinationStats
+	var all []master.DestinationStats
 	for _, d := range b.Destinations() {
 		if d.Durable != nil {
 			all = append(all, d)
 		}
 	}
-	return listOf(all, s, subscriptionOf, func(d *broker.DestinationStats) []string {
+	return listOf(all, s, subscriptionOf, func(d *master.DestinationStats) []string {
 		return []string{d.Durable.Client, d.Durable.Name, d.Durable.Topic}
 	}), nil
 }
@@ -396,7 +396,7 @@ func bin(c *call) (any, error) {
 	}
 	all := b.InBin()
 	slices.Reverse(all)
-	return listOf(all, s, discardOf, func(d *broker.Discard) []string {
+	return listOf(all, s, discardOf, func(d *master.Discard) []string {
 		shown := discardOf(d)
 		return slices.DeleteFunc([]string{d.Destination.Name, shown.Client, shown.Subscription, d.User}, func(text string) bool { return text == "" })
 	}), nil
@@ -419,7 +419,7 @@ func consumers(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listOf(b.Consumers(), s, consumerOf, func(o *broker.ConsumerStats) []string { return []string{o.Conn, o.Spec.Destination.String()} }), nil
+	return listOf(b.Consumers(), s, consumerOf, func(o *master.ConsumerStats) []string { return []string{o.Conn, o.Spec.Destination.String()} }), nil
 }
 
 func connections(c *call) (any, error) {
@@ -431,7 +431,7 @@ func connections(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listOf(b.Connections(), s, connectionOf, func(o *broker.ConnStats) []string {
+	return listOf(b.Connections(), s, connectionOf, func(o *master.ConnStats) []string {
 		return []string{o.ID, o.ClientID, o.User, o.Remote, o.Node}
 	}), nil
 }

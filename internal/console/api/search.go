@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
@@ -49,13 +50,13 @@ func withCorrelationID(text, id string) string {
 }
 
 // page browses the queue or the durable subscription that the request names.
-func (c *call) page(b *broker.Broker, q broker.Question) (broker.Page, error) {
+func (c *call) page(b *master.Broker, q master.Question) (master.Page, error) {
 	if queue := c.PathValue("name"); queue != "" {
 		return b.Browse(c.Context(), queue, q)
 	}
 	s, err := c.subscription(b)
 	if err != nil {
-		return broker.Page{}, err
+		return master.Page{}, err
 	}
 	return b.BrowseDurable(c.Context(), s.Durable.Client, s.Durable.Name, q)
 }
@@ -77,8 +78,8 @@ func searchMessages(c *call) (any, error) {
 		return nil, err
 	}
 	pattern := cmp.Or(c.FormValue("queues"), ">")
-	found := b.Find(func(f *broker.Found) bool {
-		return f.Destination().Kind == message.Queue && broker.Match(pattern, f.Destination().Name)
+	found := b.Find(func(f *master.Found) bool {
+		return f.Destination().Kind == message.Queue && master.Match(pattern, f.Destination().Name)
 	})
 	if len(found) == 0 && first == "" && pattern != ">" {
 		return nil, fmt.Errorf("%w: no queue matches %q; * stands for one part of a name between dots, and > for the rest", model.ErrMissing, pattern)
@@ -126,11 +127,11 @@ func searchCursor(queue, place string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(queue)) + "." + place
 }
 
-func parseSearchCursor(cursor string) (queue string, place broker.Place, err error) {
+func parseSearchCursor(cursor string) (queue string, place master.Place, err error) {
 	encoded, rest, ok := strings.Cut(cursor, ".")
 	name, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || !ok && cursor != "" {
 		return "", "", fmt.Errorf("%w: after=%.100q must be the field \"next\" of an earlier search", model.ErrBad, cursor)
 	}
-	return string(name), broker.Place(rest), nil
+	return string(name), master.Place(rest), nil
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -97,7 +97,7 @@ type ExitReason struct {
 
 func exitReasons(*call) (any, error) {
 	var all []ExitReason
-	for r := range broker.Reasons() {
+	for r := range master.Reasons() {
 		all = append(all, ExitReason{r.String(), r.Description(), r.IsExit()})
 	}
 	return all, nil
@@ -116,9 +116,9 @@ func showSubscription(c *call) (any, error) {
 }
 
 // subscription finds the durable subscription that the request's parameters name.
-func (c *call) subscription(b *broker.Broker) (*broker.DestinationStats, error) {
+func (c *call) subscription(b *master.Broker) (*master.DestinationStats, error) {
 	client, name := c.FormValue("client"), c.FormValue("name")
-	for _, f := range b.Find((*broker.Found).Durable) {
+	for _, f := range b.Find((*master.Found).Durable) {
 		// JSON output shows each invalid UTF-8 byte as U+FFFD, and users request the name as
 		// displayed, so compare that form.
 		if d := f.Counted().Durable; string([]rune(d.Client)) == client && string([]rune(d.Name)) == name {
@@ -146,7 +146,7 @@ func trace(c *call) (any, error) {
 	return out, nil
 }
 
-func traceOf(id string, t *broker.Trace) Trace {
+func traceOf(id string, t *master.Trace) Trace {
 	out := Trace{ID: id, Events: []TraceEvent{}, Omitted: t.Omitted, Copies: []StoredCopy{}, Contexts: []TraceContext{},
 		SearchComplete: t.SearchComplete}
 	if !t.Since.IsZero() {
@@ -205,16 +205,16 @@ func locationOf(d message.Destination, durable *store.Subscription) Location {
 	return l
 }
 
-func traceEventOf(e *broker.TraceEvent) TraceEvent {
+func traceEventOf(e *master.TraceEvent) TraceEvent {
 	out := TraceEvent{At: e.At, Kind: string(e.Kind), Location: locationOf(e.Destination, e.Durable),
 		Reason: e.Reason.String(), Description: e.Reason.Description(), Cause: e.Cause, MessageID: e.MessageID}
-	if c := e.Client; c != (broker.TraceClient{}) {
+	if c := e.Client; c != (master.TraceClient{}) {
 		out.Client = &TraceClient{Connection: c.Connection, ClientID: c.ClientID, User: c.User, Protocol: c.Protocol, Address: c.Remote}
 	}
 	return out
 }
 
-func storedCopyOf(c *broker.StoredCopy) StoredCopy {
+func storedCopyOf(c *master.StoredCopy) StoredCopy {
 	out := StoredCopy{Location: locationOf(c.Destination, c.Durable), State: "pending", Original: c.Message.Original.String(),
 		Sent: timeFromMillis(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
 	switch {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -37,7 +37,7 @@ func (u *user) wantTrace(id string, want ...string) api.Trace {
 }
 
 func TestTrace(t *testing.T) {
-	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
+	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}}), t}
 	const id = "ID:a/../b?c=d&e #f%+\n"
 	if _, err := u.Broker.Post(t.Context(), &message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: "a"}, Persistent: true}); err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestTrace(t *testing.T) {
 	u.want(200, "POST", "/queues/a/move", `{"all":true,"to":"queue://b"}`)
 	u.want(204, "POST", "/queues/b/purge", "")
 	got := u.wantTrace(id, "enqueued queue://a", "left queue://a moved", "enqueued queue://b", "left queue://b purged", "copy queue://b bin")
-	if e := got.Events[3]; e.Client == nil || e.Client.User != "ann" || e.Description != broker.ReasonPurged.Description() {
+	if e := got.Events[3]; e.Client == nil || e.Client.User != "ann" || e.Description != master.ReasonPurged.Description() {
 		t.Errorf("the purge is %+v", e)
 	}
 	if e := got.Events[1]; e.Client == nil || e.Client.User != "ann" {

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
@@ -87,7 +88,7 @@ type Destination struct {
 	Balance *console.Balance `json:"balance,omitempty"`
 }
 
-func destinationOf(d *broker.DestinationStats) Destination {
+func destinationOf(d *master.DestinationStats) Destination {
 	return Destination{
 		Name: d.Destination.Name, Messages: d.Pending, InFlight: d.InFlight, Bytes: d.Bytes, Memory: d.Memory, Consumers: d.Consumers, Producers: d.Producers,
 		Enqueued: d.Enqueued, Dispatched: d.Dispatched, Dequeued: d.Dequeued, Expired: d.Expired, Dead: d.Dead,
@@ -135,7 +136,7 @@ type Body struct {
 // previewBytes is the number of bytes of each body that a list of messages includes.
 const previewBytes = 1000
 
-func messageOf(m *model.Session, s *broker.Seen, body Body) Message {
+func messageOf(m *model.Session, s *master.Seen, body Body) Message {
 	o := Message{
 		Place: string(s.Place), ID: s.Message.JMSMessageID(), Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
 		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: timeFromMillis(s.Message.Timestamp), Expires: timeFromMillis(s.Message.Expiration),
@@ -295,7 +296,7 @@ type Connection struct {
 	Unread       bool      `json:"unread"` // the client is not reading from the connection
 }
 
-func connectionOf(c *broker.ConnStats) Connection {
+func connectionOf(c *master.ConnStats) Connection {
 	return Connection{ID: c.ID, Client: c.ClientID, User: c.User, Address: c.Remote, Node: c.Node, Protocol: c.Protocol, Since: c.Since, Consumers: c.Consumers, Producers: c.Producers,
 		Transactions: c.Transactions, Sent: c.Enqueued, Received: c.Dispatched, Unread: c.Unread}
 }
@@ -317,7 +318,7 @@ type Consumer struct {
 	Client      string     `json:"client,omitempty"` // the client id or address; only in the list of one destination
 }
 
-func consumerOf(c *broker.ConsumerStats) Consumer {
+func consumerOf(c *master.ConsumerStats) Consumer {
 	o := Consumer{ID: c.ID, Connection: c.Conn, Destination: c.Spec.Destination.String(), Selector: c.Spec.Selector, Prefetch: c.Prefetch, InFlight: c.Outstanding,
 		Waiting: c.Waiting, Dispatched: c.Dispatched, Dequeued: c.Dequeued, Exclusive: c.Spec.Exclusive, LastAck: c.LastAck}
 	if !c.Oldest.IsZero() {
@@ -341,7 +342,7 @@ type Subscription struct {
 	Balance *console.Balance `json:"balance,omitempty"`
 }
 
-func subscriptionOf(d *broker.DestinationStats) Subscription {
+func subscriptionOf(d *master.DestinationStats) Subscription {
 	return Subscription{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, Shared: broker.IsShared(d.Durable), Active: d.Active, Messages: d.Pending, InFlight: d.InFlight, Dequeued: d.Dequeued,
 		Balance: model.BalanceOf(d.Balance)}
 }
@@ -360,7 +361,7 @@ type Discard struct {
 	Bytes        uint64    `json:"bytes"`
 }
 
-func discardOf(d *broker.Discard) Discard {
+func discardOf(d *master.Discard) Discard {
 	o := Discard{ID: strconv.FormatUint(d.ID, 10), Destination: d.Destination.String(), How: d.How.String(), User: d.User, At: d.At, Until: d.Until, Messages: d.Messages, Bytes: d.Bytes}
 	if d.Durable != nil {
 		o.Client, o.Subscription = d.Durable.Client, d.Durable.Name

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -21,22 +21,22 @@ var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 type fake struct {
 	*History
 	now     time.Time // of the last sample
-	queues  []broker.Activity
+	queues  []master.Activity
 	gauges  Gauges
-	oldest  map[string]broker.OldestMessage
+	oldest  map[string]master.OldestMessage
 	lookups int
 }
 
 func newFake(queues int) *fake {
-	f := &fake{History: New(), now: epoch.Add(-Interval), queues: make([]broker.Activity, queues)}
+	f := &fake{History: New(), now: epoch.Add(-Interval), queues: make([]master.Activity, queues)}
 	for i := range f.queues {
-		f.queues[i] = broker.Activity{Queue: fmt.Sprint("q", i), Exits: make([]uint64, len(exitKeys))}
+		f.queues[i] = master.Activity{Queue: fmt.Sprint("q", i), Exits: make([]uint64, len(exitKeys))}
 	}
 	return f
 }
 
-func (f *fake) SampleActivity(fn func(*broker.Activity)) (broker.Activity, bool) {
-	total := broker.Activity{Exits: make([]uint64, len(exitKeys))}
+func (f *fake) SampleActivity(fn func(*master.Activity)) (master.Activity, bool) {
+	total := master.Activity{Exits: make([]uint64, len(exitKeys))}
 	for i := range f.queues {
 		q := &f.queues[i]
 		fn(q)
@@ -49,12 +49,12 @@ func (f *fake) SampleActivity(fn func(*broker.Activity)) (broker.Activity, bool)
 	return total, true
 }
 
-func (f *fake) OldestMessage(_ context.Context, queue string) (broker.OldestMessage, error) {
+func (f *fake) OldestMessage(_ context.Context, queue string) (master.OldestMessage, error) {
 	f.lookups++
 	return f.oldest[queue], nil
 }
 
-func (f *fake) exit(queue int, r broker.Reason, n uint64) {
+func (f *fake) exit(queue int, r master.Reason, n uint64) {
 	f.queues[queue].Exits[r] += n
 	f.queues[queue].Left += n
 }
@@ -102,7 +102,7 @@ func TestPointsCombineSamples(t *testing.T) {
 		f.queues[0].Pending, f.queues[0].Consumers = 1, 2
 		if i == 10 {
 			f.queues[0].Pending, f.queues[0].Consumers, f.queues[0].Enqueued = 900, 0, 660
-			f.exit(0, broker.ReasonExpired, 330)
+			f.exit(0, master.ReasonExpired, 330)
 		}
 		f.sample()
 	}
@@ -135,17 +135,17 @@ func TestGapsAndClockJumps(t *testing.T) {
 
 func TestCountersRestartWithTheMaster(t *testing.T) {
 	f := newFake(1)
-	f.exit(0, broker.ReasonAcknowledged, 50)
+	f.exit(0, master.ReasonAcknowledged, 50)
 	f.sample()
 	clear(f.queues[0].Exits)
-	f.exit(0, broker.ReasonAcknowledged, 5)
+	f.exit(0, master.ReasonAcknowledged, 5)
 	f.sample()
 	wantTail(t, f.Cluster(Ranges[0], f.now), "exitRate:acknowledged", "10 1")
 }
 
 func TestOldestAge(t *testing.T) {
 	f := newFake(2)
-	f.oldest = map[string]broker.OldestMessage{"q0": {Sent: epoch}, "q1": {Sent: epoch.Add(-time.Hour), DeadLetters: true}}
+	f.oldest = map[string]master.OldestMessage{"q0": {Sent: epoch}, "q1": {Sent: epoch.Add(-time.Hour), DeadLetters: true}}
 	f.sample()
 	f.queues[0].Pending, f.queues[1].Pending = 2, 1
 	f.sample()
@@ -153,8 +153,8 @@ func TestOldestAge(t *testing.T) {
 	if f.lookups != 2 {
 		t.Errorf("%d lookups for two queues that no message has left", f.lookups)
 	}
-	f.oldest["q0"] = broker.OldestMessage{Sent: f.now}
-	f.exit(0, broker.ReasonAcknowledged, 1)
+	f.oldest["q0"] = master.OldestMessage{Sent: f.now}
+	f.exit(0, master.ReasonAcknowledged, 1)
 	f.sample()
 	wantTail(t, f.Cluster(Ranges[0], f.now), oldestAge, "0 5 10 5")
 	dead, _ := f.Queue("q1", Ranges[0], f.now)
@@ -199,11 +199,11 @@ func TestBusyQueuesReplaceQuietQueues(t *testing.T) {
 		t.Fatalf("%d queues have no history", len(outside))
 	}
 	similar, backlog, traffic := &f.queues[outside[0]], &f.queues[outside[1]], &f.queues[outside[2]]
-	f.exit(outside[2], broker.ReasonAcknowledged, 5)
+	f.exit(outside[2], master.ReasonAcknowledged, 5)
 	f.sample()
 	similar.Pending, backlog.Pending = 15, 1000
 	for range 2 {
-		f.exit(outside[2], broker.ReasonAcknowledged, 500)
+		f.exit(outside[2], master.ReasonAcknowledged, 500)
 		f.sample()
 	}
 	if f.has(similar.Queue) || !f.has(backlog.Queue) {
@@ -235,7 +235,7 @@ func TestMemoryBound(t *testing.T) {
 		atLeast                    int // queues with a history
 	}{
 		{"100,000 busy queues", 100_000, 1, 0, MaxQueues},
-		{"every exit reason", 5000, int(broker.ReasonSpillLost), 0, 350},
+		{"every exit reason", 5000, int(master.ReasonSpillLost), 0, 350},
 		{"longest names", 2000, 1, 16 << 10, 650},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestMemoryBound(t *testing.T) {
 				for i := range f.queues {
 					f.queues[i].Pending, f.queues[i].Enqueued = uint64((i+round*c.queues/4)%c.queues)<<(2*round), 1
 					for r := range c.reasons {
-						f.exit(i, broker.Reason(r+1), 1)
+						f.exit(i, master.Reason(r+1), 1)
 					}
 				}
 				f.sample()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 )
 
 const (
@@ -29,10 +29,10 @@ const (
 	lookupTimeout = time.Second
 )
 
-// A Source supplies the activity of queues. *broker.Broker implements it.
+// A Source supplies the activity of queues. *master.Broker implements it.
 type Source interface {
-	SampleActivity(func(*broker.Activity)) (broker.Activity, bool)
-	OldestMessage(ctx context.Context, queue string) (broker.OldestMessage, error)
+	SampleActivity(func(*master.Activity)) (master.Activity, bool)
+	OldestMessage(ctx context.Context, queue string) (master.OldestMessage, error)
 }
 
 // queues holds the history of the queues with the highest load. Only the sampling goroutine changes
@@ -51,26 +51,26 @@ type queues struct {
 type queue struct {
 	table   *table
 	traffic traffic
-	now     broker.Activity
+	now     master.Activity
 	seen    uint64  // the last round in which the queue existed
 	load    float64 // the highest recent result of loadOf
 
-	oldest broker.OldestMessage
+	oldest master.OldestMessage
 	age    float32 // in seconds
 	looked uint64  // the round of the last lookup of oldest
 	moved  bool    // oldest may have changed since the lookup
 }
 
 // loadOf ranks a queue by its backlog and its traffic.
-func loadOf(a *broker.Activity) float64 { return float64(a.Pending + a.Enqueued + a.Left) }
+func loadOf(a *master.Activity) float64 { return float64(a.Pending + a.Enqueued + a.Left) }
 
-func newQueue(a *broker.Activity, round uint64) *queue {
+func newQueue(a *master.Activity, round uint64) *queue {
 	q := &queue{age: unknown, moved: true}
 	q.observe(a, round)
 	return q
 }
 
-func (q *queue) observe(a *broker.Activity, round uint64) {
+func (q *queue) observe(a *master.Activity, round uint64) {
 	q.moved = q.moved || a.Left > 0 || q.now.Pending == 0 || a.Enqueued > 0 && q.oldest.Sent.IsZero()
 	exits := append(q.now.Exits[:0], a.Exits...)
 	q.now, q.seen, q.load = *a, round, max(q.load, loadOf(a))
@@ -84,7 +84,7 @@ func busiestFirst(a, b *queue) int { return cmp.Compare(b.load, a.load) }
 
 // sample records the queues, and returns the activity of the whole broker and the age of its oldest
 // message in seconds. It returns false if the broker has stopped.
-func (s *queues) sample(ctx context.Context, from Source, now time.Time, elapsed time.Duration) (broker.Activity, float32, bool) {
+func (s *queues) sample(ctx context.Context, from Source, now time.Time, elapsed time.Duration) (master.Activity, float32, bool) {
 	s.round++
 	decay, lowest := math.Exp2(-float64(elapsed)/float64(loadHalfLife)), math.Inf(1)
 	for _, q := range s.byName {
@@ -96,7 +96,7 @@ func (s *queues) sample(ctx context.Context, from Source, now time.Time, elapsed
 		waiting.floor = advantage * lowest
 	}
 	count := 0
-	total, ok := from.SampleActivity(func(a *broker.Activity) {
+	total, ok := from.SampleActivity(func(a *master.Activity) {
 		count++
 		if q := s.byName[a.Queue]; q != nil {
 			q.observe(a, s.round)

@@ -3,13 +3,13 @@ package history
 import (
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 )
 
-// exitKeys holds the key of each exit reason, indexed by broker.Reason.
+// exitKeys holds the key of each exit reason, indexed by master.Reason.
 var exitKeys = func() []string {
 	keys := []string{""}
-	for r := range broker.Reasons() {
+	for r := range master.Reasons() {
 		keys = append(keys, exitRate+":"+r.String())
 	}
 	return keys
@@ -22,7 +22,7 @@ type traffic struct {
 
 // appendValues appends the values of a sample that covers the time elapsed. It returns false if it
 // missed the previous sample, because the exits by reason are then unknown.
-func (t *traffic) appendValues(values []value, a *broker.Activity, elapsed time.Duration) ([]value, bool) {
+func (t *traffic) appendValues(values []value, a *master.Activity, elapsed time.Duration) ([]value, bool) {
 	if t.exits == nil || sum(a.Exits) == a.Left { // the counters restart with each master and each new queue
 		t.exits = append(t.exits[:0], make([]uint64, len(a.Exits))...)
 	}

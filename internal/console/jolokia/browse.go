@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -19,17 +19,17 @@ const (
 
 // browse returns the first messages of a queue in ActiveMQ's format.
 func (v *view) browse(d message.Destination, selector string) (any, error) {
-	rows, err := v.rows(d, broker.Question{Most: maxBrowseRows, Selector: selector})
+	rows, err := v.rows(d, master.Question{Most: maxBrowseRows, Selector: selector})
 	if err != nil {
 		return nil, err
 	}
 	return rows, nil
 }
 
-func (v *view) rows(d message.Destination, q broker.Question) ([]any, error) {
-	return v.pages(q, func(q broker.Question) (broker.Page, error) {
+func (v *view) rows(d message.Destination, q master.Question) ([]any, error) {
+	return v.pages(q, func(q master.Question) (master.Page, error) {
 		if d.Kind != message.Queue {
-			return broker.Page{}, nil // a topic has no messages to browse
+			return master.Page{}, nil // a topic has no messages to browse
 		}
 		return v.b.Browse(v.ctx, d.Name, q)
 	})
@@ -37,7 +37,7 @@ func (v *view) rows(d message.Destination, q broker.Question) ([]any, error) {
 
 // pages calls browse for successive pages of a query, and collects the messages until a limit is
 // reached.
-func (v *view) pages(q broker.Question, browse func(broker.Question) (broker.Page, error)) ([]any, error) {
+func (v *view) pages(q master.Question, browse func(master.Question) (master.Page, error)) ([]any, error) {
 	if err := v.s.May(model.Monitor, "browse"); err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func address(d message.Destination) any {
 }
 
 // row converts a message to CompositeData.
-func row(s *broker.Seen) object {
+func row(s *master.Seen) object {
 	m := s.Message
 	mode := "NON-PERSISTENT"
 	if m.Persistent {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -32,7 +33,7 @@ func destinationsOf(kind message.Kind) source {
 		}
 		own, of := v.self.with("destinationType", kinds[kind], "destinationName", ""), &lazyStats{}
 		text := &own.keys[len(own.keys)-1].value
-		v.b.Walk(func(f *broker.Found) bool {
+		v.b.Walk(func(f *master.Found) bool {
 			if f.Durable() || f.Destination().Kind != kind {
 				return true
 			}
@@ -275,7 +276,7 @@ func (v *view) resetInUse(d message.Destination, inUse error) error {
 // hasInactiveDurable reports whether an identical durable subscription exists and is inactive.
 // ActiveMQ returns no error when such a subscription is created again.
 func (v *view) hasInactiveDurable(sub *store.Subscription) bool {
-	return slices.ContainsFunc(v.destinations(), func(d broker.DestinationStats) bool {
+	return slices.ContainsFunc(v.destinations(), func(d master.DestinationStats) bool {
 		return d.Durable != nil && !d.Active && d.Durable.Client == sub.Client && d.Durable.Name == sub.Name && d.Durable.Topic == sub.Topic && d.Durable.Selector == sub.Selector
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -57,7 +57,7 @@ func (v *view) connectorName(n string) name {
 
 // connectorOf guesses the connector of a connection: the first connector that supports the
 // connection's protocol.
-func (v *view) connectorOf(c *broker.ConnStats) string {
+func (v *view) connectorOf(c *master.ConnStats) string {
 	protocol, _, _ := strings.Cut(c.Protocol, "+")
 	if protocol == "openwire" {
 		protocol = "tcp"
@@ -72,15 +72,15 @@ func (v *view) connectorOf(c *broker.ConnStats) string {
 }
 
 // clientID returns a connection's client id, or the connection id if the client has set none.
-func clientID(c *broker.ConnStats) string { return cmp.Or(c.ClientID, c.ID) }
+func clientID(c *master.ConnStats) string { return cmp.Or(c.ClientID, c.ID) }
 
-func remote(c *broker.ConnStats) string { return "tcp://" + c.Remote }
+func remote(c *master.ConnStats) string { return "tcp://" + c.Remote }
 
 // A subscriber is a connected consumer or an inactive durable subscription.
 type subscriber struct {
-	*broker.ConsumerStats                          // nil if inactive
-	conn                  *broker.ConnStats        // nil if inactive
-	durable               *broker.DestinationStats // nil if not durable
+	*master.ConsumerStats                          // nil if inactive
+	conn                  *master.ConnStats        // nil if inactive
+	durable               *master.DestinationStats // nil if not durable
 }
 
 func (s *subscriber) to() message.Destination {
@@ -114,7 +114,7 @@ func (v *view) subscriptions() []*subscriber {
 }
 
 func (v *view) findSubscriptions() []*subscriber {
-	durables := map[store.Subscription]*broker.DestinationStats{}
+	durables := map[store.Subscription]*master.DestinationStats{}
 	var all []*subscriber
 	for i := range v.destinations() {
 		switch d := &v.destinations()[i]; {
@@ -146,7 +146,7 @@ func (v *view) durableName(sub *store.Subscription) name {
 // sharesName reports whether the MBean name of a durable subscription could also mean another one.
 func (v *view) sharesName(sub *store.Subscription) bool {
 	own := v.durableName(sub)
-	return slices.ContainsFunc(v.destinations(), func(d broker.DestinationStats) bool {
+	return slices.ContainsFunc(v.destinations(), func(d master.DestinationStats) bool {
 		return d.Durable != nil && *d.Durable != *sub && slices.Equal(v.durableName(d.Durable).keys, own.keys)
 	})
 }
@@ -177,11 +177,11 @@ func (v *view) subscribers(which func(*subscriber) bool) []name {
 
 // subscriptionsOf returns the MBean names of a destination's subscribers, including wildcard
 // subscribers. It uses an index, because one request may ask for the subscribers of 100,000 queues.
-func (v *view) subscriptionsOf(d *broker.DestinationStats) []name {
+func (v *view) subscriptionsOf(d *master.DestinationStats) []name {
 	v.subscriptions()
 	out := []name{}
 	for _, s := range slices.Concat(v.lists.subscribersTo[d.Destination], v.lists.subscribersTo[message.Destination{}]) {
-		if to := s.to(); to.Kind == d.Destination.Kind && broker.Match(to.Name, d.Destination.Name) {
+		if to := s.to(); to.Kind == d.Destination.Kind && master.Match(to.Name, d.Destination.Name) {
 			out = append(out, v.subscriptionName(s))
 		}
 	}
@@ -314,11 +314,11 @@ var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.Subscription
 	durableOp("cursorSize", kindInt, "Returns the number of pending messages, including those in flight.", func(_ *view, d stats) (any, error) { return d.Pending, nil }),
 	{"isMatchingQueue", []argument{{"queueName", kindText}}, kindBool, "Reports whether the subscription matches a queue.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
-		return to.Kind == message.Queue && broker.Match(to.Name, stringArg(args[0])), nil
+		return to.Kind == message.Queue && master.Match(to.Name, stringArg(args[0])), nil
 	}},
 	{"isMatchingTopic", []argument{{"topicName", kindText}}, kindBool, "Reports whether the subscription matches a topic.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
-		return to.Kind == message.Topic && broker.Match(to.Name, stringArg(args[0])), nil
+		return to.Kind == message.Topic && master.Match(to.Name, stringArg(args[0])), nil
 	}},
 }}
 
@@ -335,15 +335,15 @@ func durableOp(name, result, description string, do func(*view, stats) (any, err
 
 // browseDurable returns the first pending messages of a durable subscription.
 func (v *view) browseDurable(d stats) ([]any, error) {
-	return v.pages(broker.Question{Most: maxBrowseRows}, func(q broker.Question) (broker.Page, error) {
+	return v.pages(master.Question{Most: maxBrowseRows}, func(q master.Question) (master.Page, error) {
 		return v.b.BrowseDurable(v.ctx, d.Durable.Client, d.Durable.Name, q)
 	})
 }
 
 // A producer combines a producer's statistics with those of its connection.
 type producer struct {
-	*broker.ProducerStats
-	conn *broker.ConnStats
+	*master.ProducerStats
+	conn *master.ConnStats
 }
 
 // eachProducer yields the anonymous producers if dynamic is set, and otherwise the producers with a
@@ -379,7 +379,7 @@ var producerClass = class{java: "org.apache.activemq.broker.jmx.ProducerView", a
 	attrOf("DispatchAsync", kindBool, "Always true.", func(*producer) any { return true }),
 	{"ProducerBlocked", kindBool, "Whether the producer is blocked by flow control.", func(v *view, of any) (any, error) {
 		s := of.(*producer)
-		return slices.ContainsFunc(v.b.Blocked(), func(b broker.BlockedStats) bool {
+		return slices.ContainsFunc(v.b.Blocked(), func(b master.BlockedStats) bool {
 			return b.Conn == s.Conn && (s.Destination.IsZero() || b.Destination == s.Destination)
 		}), nil
 	}},
@@ -395,26 +395,26 @@ var producerClass = class{java: "org.apache.activemq.broker.jmx.ProducerView", a
 }}
 
 var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView", attributes: []attribute{
-	attrOf("ClientId", kindText, "Client id.", func(c *broker.ConnStats) any { return clientID(c) }),
-	attrOf("RemoteAddress", kindText, "Address of the client.", func(c *broker.ConnStats) any { return remote(c) }),
-	attrOf("UserName", kindText, "User name of the connection.", func(c *broker.ConnStats) any { return orNull(c.User) }),
-	attrOf("Connected", kindBool, "Whether the connection is open. Always true.", func(*broker.ConnStats) any { return true }),
-	attrOf("Active", kindBool, "Whether the connection is active. Always true.", func(*broker.ConnStats) any { return true }),
-	attrOf("Slow", kindBool, "Whether the client has stopped reading from the connection.", func(c *broker.ConnStats) any { return c.Unread }),
-	attrOf("Blocked", kindBool, "Whether the client has stopped reading from the connection.", func(c *broker.ConnStats) any { return c.Unread }),
-	attrOf("DispatchQueueSize", kindInt, "Always 0.", func(*broker.ConnStats) any { return 0 }),
-	attrOf("ActiveTransactionCount", kindInt, "Open transactions.", func(c *broker.ConnStats) any { return c.Transactions }),
-	attrOf("OldestActiveTransactionDuration", "java.lang.Long", "Not measured.", func(*broker.ConnStats) any { return nil }),
-	attrOf("ConnectedTimestamp", kindLong, "Time of connection, in milliseconds since 1970.", func(c *broker.ConnStats) any { return c.Since.UnixMilli() }),
-	attrOf("WireFormatInfo", kindText, "Protocol of the connection.", func(c *broker.ConnStats) any { return c.Protocol }),
+	attrOf("ClientId", kindText, "Client id.", func(c *master.ConnStats) any { return clientID(c) }),
+	attrOf("RemoteAddress", kindText, "Address of the client.", func(c *master.ConnStats) any { return remote(c) }),
+	attrOf("UserName", kindText, "User name of the connection.", func(c *master.ConnStats) any { return orNull(c.User) }),
+	attrOf("Connected", kindBool, "Whether the connection is open. Always true.", func(*master.ConnStats) any { return true }),
+	attrOf("Active", kindBool, "Whether the connection is active. Always true.", func(*master.ConnStats) any { return true }),
+	attrOf("Slow", kindBool, "Whether the client has stopped reading from the connection.", func(c *master.ConnStats) any { return c.Unread }),
+	attrOf("Blocked", kindBool, "Whether the client has stopped reading from the connection.", func(c *master.ConnStats) any { return c.Unread }),
+	attrOf("DispatchQueueSize", kindInt, "Always 0.", func(*master.ConnStats) any { return 0 }),
+	attrOf("ActiveTransactionCount", kindInt, "Open transactions.", func(c *master.ConnStats) any { return c.Transactions }),
+	attrOf("OldestActiveTransactionDuration", "java.lang.Long", "Not measured.", func(*master.ConnStats) any { return nil }),
+	attrOf("ConnectedTimestamp", kindLong, "Time of connection, in milliseconds since 1970.", func(c *master.ConnStats) any { return c.Since.UnixMilli() }),
+	attrOf("WireFormatInfo", kindText, "Protocol of the connection.", func(c *master.ConnStats) any { return c.Protocol }),
 	{"Consumers", kindNames, "MBeans of the connection's consumers.", func(v *view, of any) (any, error) {
-		return v.subscribers(func(s *subscriber) bool { return s.conn != nil && s.conn.ID == of.(*broker.ConnStats).ID }), nil
+		return v.subscribers(func(s *subscriber) bool { return s.conn != nil && s.conn.ID == of.(*master.ConnStats).ID }), nil
 	}},
 	{"Producers", kindNames, "MBeans of the connection's producers.", func(v *view, of any) (any, error) {
 		out := []name{}
 		for _, dynamic := range []bool{false, true} {
 			v.eachProducer(dynamic, func(b bean) bool {
-				if b.subject.(*producer).Conn == of.(*broker.ConnStats).ID {
+				if b.subject.(*producer).Conn == of.(*master.ConnStats).ID {
 					out = append(out, b.name)
 				}
 				return true
@@ -424,6 +424,6 @@ var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView
 	}},
 }, operations: []operation{
 	{"stop", nil, kindVoid, "Closes the connection.", func(v *view, of any, _ []any) (any, error) {
-		return nil, v.s.Disconnect(of.(*broker.ConnStats).ID)
+		return nil, v.s.Disconnect(of.(*master.ConnStats).ID)
 	}},
 }}

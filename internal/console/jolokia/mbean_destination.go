@@ -10,18 +10,19 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 )
 
 // stats is the subject of a destination's MBean.
-type stats = *broker.DestinationStats
+type stats = *master.DestinationStats
 
 // lazyStats loads the statistics of a destination on first use. Many listings need only the name.
 type lazyStats struct {
-	found  broker.Found
+	found  master.Found
 	loaded bool
-	stats  broker.DestinationStats
+	stats  master.DestinationStats
 }
 
 func (l *lazyStats) load() stats {
@@ -140,10 +141,10 @@ var destinationOperations = []operation{
 	destinationOp("browse", kindRows, "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
 	destinationOp("browse", kindRows, "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
 	destinationOp("browseAsTable", kindTable, "Returns the pending messages, by id.", func(v *view, d message.Destination, _ []any) (any, error) {
-		return byID(v.rows(d, broker.Question{Most: maxBrowseRows}))
+		return byID(v.rows(d, master.Question{Most: maxBrowseRows}))
 	}),
 	destinationOp("browseAsTable", kindTable, "Returns the messages that match a selector, by id.", func(v *view, d message.Destination, args []any) (any, error) {
-		return byID(v.rows(d, broker.Question{Most: maxBrowseRows, Selector: stringArg(args[0])}))
+		return byID(v.rows(d, master.Question{Most: maxBrowseRows, Selector: stringArg(args[0])}))
 	}, argument{"selector", kindText}),
 	destinationOp("browseMessages", "java.util.List", "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
 	destinationOp("browseMessages", "java.util.List", "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
@@ -185,13 +186,13 @@ var (
 // bulkOp returns an MBean operation on selected messages of a queue. The operation returns the
 // number of processed messages. If the parameter one is true, the operation instead addresses a
 // single message and returns whether that message was processed.
-func bulkOp(name, description string, one bool, do func(v *view, queue string, sel broker.Selection, to string) (broker.Change, error), args ...argument) operation {
+func bulkOp(name, description string, one bool, do func(v *view, queue string, sel master.Selection, to string) (master.Change, error), args ...argument) operation {
 	result := kindInt
 	if one {
 		result = kindBool
 	}
 	return queueOp(name, result, description, func(v *view, d message.Destination, given []any) (any, error) {
-		sel, to := broker.Selection{}, ""
+		sel, to := master.Selection{}, ""
 		for i, a := range args {
 			switch a {
 			case messageArg:
@@ -219,38 +220,38 @@ func bulkOp(name, description string, one bool, do func(v *view, queue string, s
 	}, args...)
 }
 
-func removeMessages(v *view, queue string, sel broker.Selection, _ string) (broker.Change, error) {
+func removeMessages(v *view, queue string, sel master.Selection, _ string) (master.Change, error) {
 	return v.s.Remove(v.ctx, queue, sel)
 }
 
-func moveMessages(v *view, queue string, sel broker.Selection, to string) (broker.Change, error) {
+func moveMessages(v *view, queue string, sel master.Selection, to string) (master.Change, error) {
 	return transferMessages(v, queue, sel, to, v.s.Move)
 }
 
-func copyMessages(v *view, queue string, sel broker.Selection, to string) (broker.Change, error) {
+func copyMessages(v *view, queue string, sel master.Selection, to string) (master.Change, error) {
 	return transferMessages(v, queue, sel, to, v.s.Copy)
 }
 
 // transferMessages moves or copies messages to another destination. As in ActiveMQ, it does nothing
 // if the target is the source queue.
-func transferMessages(v *view, queue string, sel broker.Selection, to string, do func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (broker.Change, error) {
+func transferMessages(v *view, queue string, sel master.Selection, to string, do func(context.Context, string, master.Selection, message.Destination) (master.Change, error)) (master.Change, error) {
 	d, err := message.ParseDestination(to)
 	switch d.Name = strings.TrimSpace(d.Name); {
 	case err != nil:
-		return broker.Change{}, fmt.Errorf("%w: %w", model.ErrBad, err)
+		return master.Change{}, fmt.Errorf("%w: %w", model.ErrBad, err)
 	case d == message.Destination{Kind: message.Queue, Name: queue}:
-		return broker.Change{}, nil
+		return master.Change{}, nil
 	}
 	return do(v.ctx, queue, sel, d)
 }
 
-func retryMessages(v *view, queue string, sel broker.Selection, _ string) (broker.Change, error) {
+func retryMessages(v *view, queue string, sel master.Selection, _ string) (master.Change, error) {
 	return v.s.Retry(v.ctx, queue, sel)
 }
 
 var queueOperations = []operation{
 	destinationOp("getMessage", kindRow, "Returns the message with an id.", func(v *view, d message.Destination, args []any) (any, error) {
-		rows, err := v.rows(d, broker.Question{Most: 1, Patient: true, ID: stringArg(args[0])})
+		rows, err := v.rows(d, master.Question{Most: 1, Patient: true, ID: stringArg(args[0])})
 		if err != nil || len(rows) == 0 {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/jolokia"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -24,10 +25,10 @@ const bean = "org.apache.activemq:type=Broker,brokerName=localhost"
 
 // open returns a node and a function that sends a request to its Jolokia handler.
 func open(t *testing.T) (*station.Station, func(line string) (status int, value any)) {
-	return openWith(t, broker.Config{Name: "localhost"})
+	return openWith(t, master.Config{Name: "localhost"})
 }
 
-func openWith(t *testing.T, cfg broker.Config) (*station.Station, func(line string) (status int, value any)) {
+func openWith(t *testing.T, cfg master.Config) (*station.Station, func(line string) (status int, value any)) {
 	t.Helper()
 	s := station.New(t, cfg)
 	server := httptest.NewServer(s.As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler()))
@@ -228,7 +229,7 @@ func TestRemoveDestinationInUse(t *testing.T) {
 }
 
 func TestRemoveByAnUnconvertedNameFails(t *testing.T) {
-	_, ask := openWith(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: "/"}})
+	_, ask := openWith(t, master.Config{Name: "localhost", Virtual: master.Virtual{PathSeparators: "/"}})
 	ask("/exec/" + bean + "/addQueue/a!/b")
 	if status, _ := ask("/exec/" + bean + "/removeQueue/a!/b"); status != 400 {
 		t.Errorf("status %d, although the queue a.b remains", status)
@@ -314,7 +315,7 @@ func TestPathEndsWithEscapedSlash(t *testing.T) {
 
 func TestRemoveAllJobsRemovesAllOrNone(t *testing.T) {
 	for jobs, wantLeft := range map[int]int{2: 0, 5: 5} {
-		s := station.New(t, broker.Config{Name: "localhost", Bin: broker.Bin{Keep: time.Hour, Bytes: 30_000}})
+		s := station.New(t, master.Config{Name: "localhost", Bin: master.Bin{Keep: time.Hour, Bytes: 30_000}})
 		server := httptest.NewServer(s.As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler()))
 		defer server.Close()
 		for range jobs {
@@ -341,7 +342,7 @@ func TestRemoveAllJobsChecksTheRoleFirst(t *testing.T) {
 }
 
 func TestBulkRequestAnswersAllAfterItsLoginLapses(t *testing.T) {
-	handler := station.New(t, broker.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
+	handler := station.New(t, master.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	ctx = (&webaccess.Request{Recheck: func() error { cancel(model.ErrForbidden); return model.ErrForbidden }}).Into(ctx)

@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -30,7 +30,7 @@ func (v *view) destinationKey(d message.Destination) string {
 
 func (v *view) findCollisions() {
 	groups := map[message.Destination][]message.Destination{} // by the encoded name
-	v.b.Walk(func(f *broker.Found) bool {
+	v.b.Walk(func(f *master.Found) bool {
 		d := f.Destination()
 		if key := encode(d.Name); !f.Durable() && (key != d.Name || strings.ContainsAny(key, "_&\uFFFD")) {
 			encoded := message.Destination{Kind: d.Kind, Name: key}

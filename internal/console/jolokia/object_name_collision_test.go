@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/jolokia"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -35,7 +36,7 @@ func TestCollidingNames(t *testing.T) {
 
 // BenchmarkRequestSize sends each kind of request in two sizes. The larger one should cost ten times as much.
 func BenchmarkRequestSize(b *testing.B) {
-	handler := station.New(b, broker.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
+	handler := station.New(b, master.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
 	const memory = `{"type":"read","mbean":"java.lang:type=Memory"`
 	for _, c := range []struct {
 		name string

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/jolokia"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
@@ -94,7 +94,7 @@ func TestAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	recorded := strings.Split(strings.TrimSpace(string(raw)), "\n")
-	s := station.New(t, broker.Config{Name: "localhost"})
+	s := station.New(t, master.Config{Name: "localhost"})
 	server := httptest.NewServer(s.As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler()))
 	defer server.Close()
 	for i, line := range requests(t) {
@@ -194,7 +194,7 @@ func differences(path string, want, got any) (all []string) {
 
 // TestBrowse checks that browse returns as many messages as ActiveMQ does, up to the size limit.
 func TestBrowse(t *testing.T) {
-	s := station.New(t, broker.Config{Name: "localhost"})
+	s := station.New(t, master.Config{Name: "localhost"})
 	server := httptest.NewServer(s.As(model.User{Name: "monitor", Role: model.Monitor}, jolokia.Handler()))
 	defer server.Close()
 	for _, c := range []struct{ sent, size, seen int }{{401, 40 << 10, 400}, {5, 8 << 20, 4}} {

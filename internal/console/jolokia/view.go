@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -21,16 +21,16 @@ const domain = webaccess.BrokerDomain
 type view struct {
 	ctx  context.Context
 	s    *model.Session
-	b    *broker.Broker // nil if this node is not the master
+	b    *master.Broker // nil if this node is not the master
 	st   console.Status
 	self name // the name of the broker's MBean
 
 	lists struct {
-		destinations []broker.DestinationStats
-		consumers    []broker.ConsumerStats
-		connections  []broker.ConnStats
-		producers    []broker.ProducerStats
-		byID         map[string]*broker.ConnStats // connections by id
+		destinations []master.DestinationStats
+		consumers    []master.ConsumerStats
+		connections  []master.ConnStats
+		producers    []master.ProducerStats
+		byID         map[string]*master.ConnStats // connections by id
 
 		subscribers   []*subscriber
 		subscribersTo map[message.Destination][]*subscriber // wildcard and composite subscribers are under the zero destination
@@ -56,31 +56,31 @@ func (v *view) refresh() {
 	v.lists = view{}.lists
 }
 
-func cachedList[T any](v *view, list *[]T, read func(*broker.Broker) []T) []T {
+func cachedList[T any](v *view, list *[]T, read func(*master.Broker) []T) []T {
 	if *list == nil && v.b != nil {
 		*list = read(v.b)
 	}
 	return *list
 }
 
-func (v *view) destinations() []broker.DestinationStats {
-	return cachedList(v, &v.lists.destinations, (*broker.Broker).Destinations)
+func (v *view) destinations() []master.DestinationStats {
+	return cachedList(v, &v.lists.destinations, (*master.Broker).Destinations)
 }
-func (v *view) consumers() []broker.ConsumerStats {
-	return cachedList(v, &v.lists.consumers, (*broker.Broker).Consumers)
+func (v *view) consumers() []master.ConsumerStats {
+	return cachedList(v, &v.lists.consumers, (*master.Broker).Consumers)
 }
-func (v *view) connections() []broker.ConnStats {
-	return cachedList(v, &v.lists.connections, (*broker.Broker).Connections)
+func (v *view) connections() []master.ConnStats {
+	return cachedList(v, &v.lists.connections, (*master.Broker).Connections)
 }
-func (v *view) producers() []broker.ProducerStats {
-	return cachedList(v, &v.lists.producers, (*broker.Broker).Producers)
+func (v *view) producers() []master.ProducerStats {
+	return cachedList(v, &v.lists.producers, (*master.Broker).Producers)
 }
 
 // connection returns the connection with an id, or nil if it has closed.
-func (v *view) connection(id string) *broker.ConnStats {
+func (v *view) connection(id string) *master.ConnStats {
 	if v.lists.byID == nil {
 		all := v.connections()
-		v.lists.byID = make(map[string]*broker.ConnStats, len(all))
+		v.lists.byID = make(map[string]*master.ConnStats, len(all))
 		for i := range all {
 			v.lists.byID[all[i].ID] = &all[i]
 		}

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/jolokia"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -54,7 +54,7 @@ func zabbixTemplate(t *testing.T) (text, request string) {
 // an item reads. make suite NAME=monitoring runs a real Zabbix.
 func TestZabbixTemplate(t *testing.T) {
 	text, request := zabbixTemplate(t)
-	s := station.New(t, broker.Config{Name: "localhost"})
+	s := station.New(t, master.Config{Name: "localhost"})
 	server := httptest.NewServer(s.As(model.User{Name: "monitor", Role: model.Monitor}, jolokia.Handler()))
 	defer server.Close()
 	s.Send(t, "orders", "1")

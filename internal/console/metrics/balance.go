@@ -4,23 +4,23 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 )
 
 // totals writes the message counts of the whole broker, by reason. It includes reasons with a count
 // of 0, because Prometheus's increase() misses the first increment of a series that did not exist
 // before.
-func (p *page) totals(b *broker.Broker) {
+func (p *page) totals(b *master.Broker) {
 	totals := b.Totals()
-	var exits, others []broker.Reason
-	for r := range broker.Reasons() {
+	var exits, others []master.Reason
+	for r := range master.Reasons() {
 		if r.IsExit() {
 			exits = append(exits, r)
 		} else {
 			others = append(others, r)
 		}
 	}
-	count := func(r *broker.Reason) (labelSet, float64) {
+	count := func(r *master.Reason) (labelSet, float64) {
 		return labels("reason", r.String()), float64(totals.Count(*r))
 	}
 	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became master, by reason.", exits, count)
@@ -29,7 +29,7 @@ func (p *page) totals(b *broker.Broker) {
 
 // limit returns the destinations that get their own series, and writes the number of omitted
 // destinations.
-func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects int) []*broker.DestinationStats {
+func (p *page) limit(prefix string, list []*master.DestinationStats, maxObjects int) []*master.DestinationStats {
 	omitted := max(len(list)-maxObjects, 0)
 	if omitted > 0 {
 		slices.SortStableFunc(list, busiest)
@@ -42,11 +42,11 @@ func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects 
 // A labelledBalance is the balance of one destination with the labels of its series.
 type labelledBalance struct {
 	labels labelSet
-	*broker.Balance
+	*master.Balance
 }
 
 // balances writes the balance of each destination.
-func (p *page) balances(prefix string, list []*broker.DestinationStats) {
+func (p *page) balances(prefix string, list []*master.DestinationStats) {
 	all := make([]labelledBalance, len(list))
 	for i, d := range list {
 		all[i] = labelledBalance{labelsOf(d), &d.Balance}
@@ -57,12 +57,12 @@ func (p *page) balances(prefix string, list []*broker.DestinationStats) {
 		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Pending) })
 	each(p, prefix+"balance_unaccounted", "Enqueued messages minus pending messages and all exits. It is 0 while no message moves.", all,
 		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Unaccounted()) })
-	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, broker.Balance.Exits)
-	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, broker.Balance.NotEnqueued)
+	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, master.Balance.Exits)
+	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, master.Balance.NotEnqueued)
 }
 
 // byReason writes a series for each destination and each reason that has occurred there.
-func (p *page) byReason(name, help string, all []labelledBalance, counts func(broker.Balance) iter.Seq2[broker.Reason, uint64]) {
+func (p *page) byReason(name, help string, all []labelledBalance, counts func(master.Balance) iter.Seq2[master.Reason, uint64]) {
 	var samples []sample
 	for _, b := range all {
 		for reason, n := range counts(*b.Balance) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -29,7 +29,7 @@ func subscribe(t *testing.T, s *station.Station) {
 }
 
 func TestBalances(t *testing.T) {
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	subscribe(t, s)
 	s.Send(t, "orders", "1")
 	s.Send(t, "orders", "2")

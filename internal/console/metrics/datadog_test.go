@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
@@ -34,7 +34,7 @@ func TestDatadogConfiguration(t *testing.T) {
 	if err != nil || endpoint.Path != "/metrics" || len(check.Metrics) < 27 {
 		t.Fatalf("the file has %d metrics from %s: %v", len(check.Metrics), check.Endpoint, err)
 	}
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	s.Send(t, "orders", "1")
 	subscribe(t, s)
 	text := scrape(t, s, "?"+endpoint.RawQuery)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
@@ -14,7 +15,7 @@ import (
 // TestDeployedNames checks that the alert rules and the dashboard use only metrics that a node
 // exports.
 func TestDeployedNames(t *testing.T) {
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	s.Send(t, "orders", "1")
 	if _, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, solo.Idle{}); err != nil {
 		t.Fatal(err)

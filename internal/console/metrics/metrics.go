@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -98,18 +98,18 @@ func (p *page) broker(s *model.Session, t model.Totals) {
 }
 
 // protocols writes the traffic of each protocol that a client has used on this master.
-func (p *page) protocols(b *broker.Broker) {
+func (p *page) protocols(b *master.Broker) {
 	all := b.Protocols()
 	for _, c := range []struct {
 		name, help string
-		value      func(*broker.ProtocolStats) float64
+		value      func(*master.ProtocolStats) float64
 	}{
-		{"connections", "Open client connections, by protocol.", func(s *broker.ProtocolStats) float64 { return float64(s.Connections) }},
-		{"messages_received_total", "Messages received from clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Sent) }},
-		{"messages_delivered_total", "Messages delivered to clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Delivered) }},
-		{"messages_acknowledged_total", "Messages acknowledged by clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Dequeued) }},
+		{"connections", "Open client connections, by protocol.", func(s *master.ProtocolStats) float64 { return float64(s.Connections) }},
+		{"messages_received_total", "Messages received from clients.", func(s *master.ProtocolStats) float64 { return float64(s.Sent) }},
+		{"messages_delivered_total", "Messages delivered to clients.", func(s *master.ProtocolStats) float64 { return float64(s.Delivered) }},
+		{"messages_acknowledged_total", "Messages acknowledged by clients.", func(s *master.ProtocolStats) float64 { return float64(s.Dequeued) }},
 	} {
-		each(p, "quorate_protocol_"+c.name, c.help, all, func(s *broker.ProtocolStats) (labelSet, float64) { return labels("protocol", s.Protocol), c.value(s) })
+		each(p, "quorate_protocol_"+c.name, c.help, all, func(s *master.ProtocolStats) (labelSet, float64) { return labels("protocol", s.Protocol), c.value(s) })
 	}
 }
 
@@ -139,36 +139,36 @@ func ratio(used, limit int64) float64 {
 // alias.
 var columns = []struct {
 	name, alias, help string
-	value             func(*broker.DestinationStats) float64
+	value             func(*master.DestinationStats) float64
 }{
-	{"messages", "queue_size", "Pending messages, including those in flight.", func(d *broker.DestinationStats) float64 { return float64(d.Pending) }},
-	{"enqueued_total", "enqueue_count", "Messages enqueued.", func(d *broker.DestinationStats) float64 { return float64(d.Enqueued) }},
-	{"dequeued_total", "", "Messages acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Dequeued) }},
-	{"", "dequeue_count", "Messages that were acknowledged or otherwise left a queue.", func(d *broker.DestinationStats) float64 { return float64(d.DequeueCount()) }},
-	{"dispatched_total", "dispatch_count", "Deliveries to consumers.", func(d *broker.DestinationStats) float64 { return float64(d.Dispatched) }},
-	{"message_inflight_count", "", "Messages delivered and not yet acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.InFlight) }},
-	{"expired_total", "expired_count", "Messages expired.", func(d *broker.DestinationStats) float64 { return float64(d.Expired) }},
-	{"dead_total", "", "Messages moved to a dead letter queue.", func(d *broker.DestinationStats) float64 { return float64(d.Dead) }},
-	{"consumers", "consumer_count", "Number of consumers.", func(d *broker.DestinationStats) float64 { return float64(d.Consumers) }},
-	{"producers", "producer_count", "Number of producers.", func(d *broker.DestinationStats) float64 { return float64(d.Producers) }},
-	{"memory_percent_usage", "", "Memory usage as a percentage of the destination's memory limit.", func(d *broker.DestinationStats) float64 {
+	{"messages", "queue_size", "Pending messages, including those in flight.", func(d *master.DestinationStats) float64 { return float64(d.Pending) }},
+	{"enqueued_total", "enqueue_count", "Messages enqueued.", func(d *master.DestinationStats) float64 { return float64(d.Enqueued) }},
+	{"dequeued_total", "", "Messages acknowledged.", func(d *master.DestinationStats) float64 { return float64(d.Dequeued) }},
+	{"", "dequeue_count", "Messages that were acknowledged or otherwise left a queue.", func(d *master.DestinationStats) float64 { return float64(d.DequeueCount()) }},
+	{"dispatched_total", "dispatch_count", "Deliveries to consumers.", func(d *master.DestinationStats) float64 { return float64(d.Dispatched) }},
+	{"message_inflight_count", "", "Messages delivered and not yet acknowledged.", func(d *master.DestinationStats) float64 { return float64(d.InFlight) }},
+	{"expired_total", "expired_count", "Messages expired.", func(d *master.DestinationStats) float64 { return float64(d.Expired) }},
+	{"dead_total", "", "Messages moved to a dead letter queue.", func(d *master.DestinationStats) float64 { return float64(d.Dead) }},
+	{"consumers", "consumer_count", "Number of consumers.", func(d *master.DestinationStats) float64 { return float64(d.Consumers) }},
+	{"producers", "producer_count", "Number of producers.", func(d *master.DestinationStats) float64 { return float64(d.Producers) }},
+	{"memory_percent_usage", "", "Memory usage as a percentage of the destination's memory limit.", func(d *master.DestinationStats) float64 {
 		return float64(model.Percent(d.Memory, int64(d.Policy.PendingBytes)))
 	}},
-	{"memory_limit_bytes", "", "Memory limit for the destination's non-persistent messages.", func(d *broker.DestinationStats) float64 { return float64(d.Policy.PendingBytes) }},
-	{"memory_usage_bytes", "", "Memory used by messages.", func(d *broker.DestinationStats) float64 { return float64(d.Memory) }},
-	{"store_message_size_bytes", "", "Size of the persistent messages in the store.", func(d *broker.DestinationStats) float64 { return float64(d.Bytes) }},
-	{"average_enqueue_time_seconds", "", "Average time from sending a message to delivering it.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() / 1000 }},
-	{"", "average_enqueue_time_milliseconds", "Average time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
-	{"", "average_enqueue_time", "Average time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
-	{"", "min_enqueue_time", "Shortest time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return float64(d.Waits.Least) }},
-	{"", "max_enqueue_time", "Longest time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return float64(d.Waits.Most) }},
+	{"memory_limit_bytes", "", "Memory limit for the destination's non-persistent messages.", func(d *master.DestinationStats) float64 { return float64(d.Policy.PendingBytes) }},
+	{"memory_usage_bytes", "", "Memory used by messages.", func(d *master.DestinationStats) float64 { return float64(d.Memory) }},
+	{"store_message_size_bytes", "", "Size of the persistent messages in the store.", func(d *master.DestinationStats) float64 { return float64(d.Bytes) }},
+	{"average_enqueue_time_seconds", "", "Average time from sending a message to delivering it.", func(d *master.DestinationStats) float64 { return d.Waits.Mean() / 1000 }},
+	{"", "average_enqueue_time_milliseconds", "Average time from sending a message to delivering it, in milliseconds.", func(d *master.DestinationStats) float64 { return d.Waits.Mean() }},
+	{"", "average_enqueue_time", "Average time from sending a message to delivering it, in milliseconds.", func(d *master.DestinationStats) float64 { return d.Waits.Mean() }},
+	{"", "min_enqueue_time", "Shortest time from sending a message to delivering it, in milliseconds.", func(d *master.DestinationStats) float64 { return float64(d.Waits.Least) }},
+	{"", "max_enqueue_time", "Longest time from sending a message to delivering it, in milliseconds.", func(d *master.DestinationStats) float64 { return float64(d.Waits.Most) }},
 }
 
 // objects writes the series of each queue, topic and durable subscription. If there are more than
 // maxObjects of a kind, it writes those with the most pending messages.
-func (p *page) objects(s *model.Session, all []broker.DestinationStats, maxObjects int, aliases bool) {
+func (p *page) objects(s *model.Session, all []master.DestinationStats, maxObjects int, aliases bool) {
 	for _, kind := range []message.Kind{message.Queue, message.Topic} {
-		list := make([]*broker.DestinationStats, 0, len(all))
+		list := make([]*master.DestinationStats, 0, len(all))
 		for i := range all {
 			if d := &all[i]; d.Durable == nil && d.Destination.Kind == kind && !strings.HasPrefix(d.Destination.Name, "ActiveMQ.Advisory.") {
 				list = append(list, d)
@@ -186,7 +186,7 @@ func (p *page) objects(s *model.Session, all []broker.DestinationStats, maxObjec
 }
 
 // ages writes the age of the first message of each non-empty queue.
-func (p *page) ages(s *model.Session, queues []*broker.DestinationStats) {
+func (p *page) ages(s *model.Session, queues []*master.DestinationStats) {
 	type age struct {
 		queue string
 		age   time.Duration
@@ -205,7 +205,7 @@ func (p *page) ages(s *model.Session, queues []*broker.DestinationStats) {
 	})
 }
 
-func busiest(a, b *broker.DestinationStats) int {
+func busiest(a, b *master.DestinationStats) int {
 	if a.Pending != b.Pending {
 		if a.Pending > b.Pending {
 			return -1
@@ -220,7 +220,7 @@ func busiest(a, b *broker.DestinationStats) int {
 	return 0
 }
 
-func (p *page) table(prefix string, list []*broker.DestinationStats, aliases bool) {
+func (p *page) table(prefix string, list []*master.DestinationStats, aliases bool) {
 	names := make([]labelSet, len(list))
 	for i, d := range list {
 		names[i] = labelsOf(d)

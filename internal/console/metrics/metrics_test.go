@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/metrics"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -28,7 +28,7 @@ func scrape(t *testing.T, s *station.Station, query string) string {
 
 // TestLint runs the checks of promtool on the metrics.
 func TestLint(t *testing.T) {
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	s.Send(t, `a "quoted" \ name`+"\n", "1")
 	for _, query := range []string{"", "?per_object=true"} {
 		problems, err := promlint.New(bytes.NewReader([]byte(scrape(t, s, query)))).Lint()
@@ -47,7 +47,7 @@ func TestLint(t *testing.T) {
 
 // TestNames checks the names and values of metrics that dashboards use.
 func TestNames(t *testing.T) {
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	s.Send(t, "orders", "1")
 	s.Send(t, "orders", "2")
 	text := scrape(t, s, "?per_object=true&aliases=true")
@@ -74,7 +74,7 @@ func TestNames(t *testing.T) {
 
 // TestAge checks that the age of the first message is exported only for non-empty queues.
 func TestAge(t *testing.T) {
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	s.Send(t, "orders", "1")
 	if err := s.Broker.Create(t.Context(), message.Destination{Kind: message.Queue, Name: "empty"}); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestAge(t *testing.T) {
 // TestSeriesAreBounded checks that only the busiest queues get series, and that the omitted queues
 // are counted.
 func TestSeriesAreBounded(t *testing.T) {
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	for i := range 5 {
 		s.Send(t, fmt.Sprint("q", i), "1")
 	}

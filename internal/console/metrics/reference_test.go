@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -37,16 +38,16 @@ func TestReferenceIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	master, slave := activeMaster(t), station.New(t, broker.Config{})
+	ms, slave := activeMaster(t), station.New(t, master.Config{})
 	slave.Demote()
 	want, listed := string(template), map[string]*family{}
 	// Each metric is listed in the first section whose scrape has it.
 	for _, section := range []struct{ placeholder, scrape string }{
 		{"EVERY_NODE", scrapeNode(t, slave, "")},
 		{"STANDBY", scrapeNode(t, standbyNode{slave}, "")},
-		{"MASTER", scrapeNode(t, master, "")},
-		{"PER_OBJECT", scrapeNode(t, master, "?per_object=true") + reasonSeries(master)},
-		{"ALIASES", scrapeNode(t, master, "?per_object=true&aliases=true")},
+		{"MASTER", scrapeNode(t, ms, "")},
+		{"PER_OBJECT", scrapeNode(t, ms, "?per_object=true") + reasonSeries(ms)},
+		{"ALIASES", scrapeNode(t, ms, "?per_object=true&aliases=true")},
 	} {
 		table := "| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n"
 		families := parseFamilies(section.scrape)
@@ -111,7 +112,7 @@ func activeMaster(t *testing.T) *station.Station {
 			t.Fatal(err)
 		}
 	}
-	s := station.New(t, broker.Config{})
+	s := station.New(t, master.Config{})
 	_, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, solo.Idle{})
 	must(err)
 	s.Send(t, "orders", "1")
@@ -130,7 +131,7 @@ func activeMaster(t *testing.T) *station.Station {
 func reasonSeries(s *station.Station) string {
 	p := page{label: labels("broker", "b")}
 	for prefix, durable := range map[string]*store.Subscription{"activemq_queue_": nil, "activemq_topic_": nil, "activemq_subscription_": {}} {
-		p.balances(prefix, []*broker.DestinationStats{{Durable: durable, Balance: s.Broker.Totals()}})
+		p.balances(prefix, []*master.DestinationStats{{Durable: durable, Balance: s.Broker.Totals()}})
 	}
 	return p.String()
 }

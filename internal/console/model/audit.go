@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 )
 
@@ -22,7 +22,7 @@ func (s *Session) Attempt(do, on string, request func() error) error {
 }
 
 func (s *Session) audit(do, on string, err error) {
-	if errors.Is(err, broker.ErrDryRun) {
+	if errors.Is(err, master.ErrDryRun) {
 		return
 	}
 	s.audited.Add(1)

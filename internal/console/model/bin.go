@@ -6,20 +6,20 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // withUser returns a context that carries the user's name, which the broker records in bin entries.
 func (s *Session) withUser(ctx context.Context) context.Context {
-	return broker.WithUser(ctx, s.User.Name)
+	return master.WithUser(ctx, s.User.Name)
 }
 
 // RestoreFromBin restores purged, removed or deleted messages from the bin. If the restore has to
 // recreate a queue or a subscription, the user needs the role admin.
-func (s *Session) RestoreFromBin(ctx context.Context, id string) (c broker.Change, err error) {
-	err = s.changeBinEntry("bring back", id, func(b *broker.Broker, n uint64) error {
-		restore := func(ctx context.Context, b *broker.Broker) (broker.Change, error) { return b.RestoreFromBin(ctx, n) }
+func (s *Session) RestoreFromBin(ctx context.Context, id string) (c master.Change, err error) {
+	err = s.changeBinEntry("bring back", id, func(b *master.Broker, n uint64) error {
+		restore := func(ctx context.Context, b *master.Broker) (master.Change, error) { return b.RestoreFromBin(ctx, n) }
 		c, err = bulkOp(restore).complete(ctx, b)
 		return err
 	})
@@ -28,10 +28,10 @@ func (s *Session) RestoreFromBin(ctx context.Context, id string) (c broker.Chang
 
 // Forget permanently deletes an entry of the bin.
 func (s *Session) Forget(ctx context.Context, id string) error {
-	return s.changeBinEntry("empty the bin", id, func(b *broker.Broker, n uint64) error { return b.Forget(s.withUser(ctx), n) })
+	return s.changeBinEntry("empty the bin", id, func(b *master.Broker, n uint64) error { return b.Forget(s.withUser(ctx), n) })
 }
 
-func (s *Session) changeBinEntry(do, id string, fn func(*broker.Broker, uint64) error) error {
+func (s *Session) changeBinEntry(do, id string, fn func(*master.Broker, uint64) error) error {
 	if err := s.May(Operator, do); err != nil {
 		return s.change(Operator, do, id, nil)
 	}
@@ -55,10 +55,10 @@ func (s *Session) changeBinEntry(do, id string, fn func(*broker.Broker, uint64) 
 }
 
 // originExists reports whether the queue or durable subscription of a bin entry exists.
-func originExists(b *broker.Broker, d *broker.Discard) bool {
+func originExists(b *master.Broker, d *master.Discard) bool {
 	if d.Durable == nil {
 		_, exists := b.Destination(d.Destination)
 		return exists
 	}
-	return slices.ContainsFunc(b.Destinations(), func(s broker.DestinationStats) bool { return s.Durable != nil && *s.Durable == *d.Durable })
+	return slices.ContainsFunc(b.Destinations(), func(s master.DestinationStats) bool { return s.Durable != nil && *s.Durable == *d.Durable })
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -66,7 +66,7 @@ func (m *Model) Bridges() (BridgeReport, error) {
 		}
 	}
 	addConsumers(b, byClient)
-	b.Walk(func(f *broker.Found) bool {
+	b.Walk(func(f *master.Found) bool {
 		if d := f.Destination(); f.Durable() {
 			report.addDurable(f, byClient)
 		} else if d.Kind == message.Queue {
@@ -81,7 +81,7 @@ func (m *Model) Bridges() (BridgeReport, error) {
 	return report, nil
 }
 
-func (r *BridgeReport) addDurable(f *broker.Found, byClient map[string]*bridgeDemand) {
+func (r *BridgeReport) addDurable(f *master.Found, byClient map[string]*bridgeDemand) {
 	sub := f.Counted().Durable
 	if !strings.HasPrefix(sub.Name, bridgeSubscriptionPrefix) {
 		return
@@ -140,7 +140,7 @@ func (d *bridgeDemand) includes(queue string) bool {
 
 // addConsumers adds the queue consumers and the non-durable topic subscriptions of the connected
 // bridges.
-func addConsumers(b *broker.Broker, byClient map[string]*bridgeDemand) {
+func addConsumers(b *master.Broker, byClient map[string]*bridgeDemand) {
 	if len(byClient) == 0 {
 		return
 	}

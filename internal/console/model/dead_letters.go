@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 )
 
 // describeGroup describes a dead letter group for the audit log. An ID does not reveal the group's
@@ -19,7 +19,7 @@ func (s *Session) describeGroup(ctx context.Context, queue, id string) string {
 	if err != nil || s.May(Operator, "") != nil {
 		return text
 	}
-	scan, err := b.DeadLetterGroups(ctx, queue, broker.GroupQuery{Only: id, First: true})
+	scan, err := b.DeadLetterGroups(ctx, queue, master.GroupQuery{Only: id, First: true})
 	if err != nil || len(scan.Groups) == 0 {
 		return text
 	}

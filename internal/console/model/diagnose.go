@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 )
@@ -50,13 +51,13 @@ func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 // A diagnosis collects the reasons why one queue is stalled.
 type diagnosis struct {
 	m           *Model
-	b           *broker.Broker
+	b           *master.Broker
 	name        string
-	d           broker.DestinationStats
-	consumers   []broker.ConsumerStats
-	undelivered []broker.Seen // sampled messages that no consumer holds
-	inFlight    []broker.Seen // sampled messages that a consumer holds
-	groups      []broker.GroupStats
+	d           master.DestinationStats
+	consumers   []master.ConsumerStats
+	undelivered []master.Seen // sampled messages that no consumer holds
+	inFlight    []master.Seen // sampled messages that a consumer holds
+	groups      []master.GroupStats
 	found       []Reason
 }
 
@@ -70,7 +71,7 @@ func (q *diagnosis) addReason(code, remedy string, evidence []string, format str
 }
 
 func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
-	page, err := q.b.Browse(ctx, q.name, broker.Question{Most: sampleSize, Bare: true})
+	page, err := q.b.Browse(ctx, q.name, master.Question{Most: sampleSize, Bare: true})
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +198,7 @@ func (q *diagnosis) checkFirstMessages() {
 		q.addReason("group", "check the consumer that owns the group, or close its connection to reassign the group", evidence, "the first message belongs to the message group %q, whose consumer cannot receive it yet", first.Message.GroupID)
 		q.setConnections(conns)
 	}
-	if i := slices.IndexFunc(q.consumers, func(c broker.ConsumerStats) bool { return c.Spec.Exclusive }); i >= 0 && len(q.consumers) > 1 {
+	if i := slices.IndexFunc(q.consumers, func(c master.ConsumerStats) bool { return c.Spec.Exclusive }); i >= 0 && len(q.consumers) > 1 {
 		q.addReason("exclusive", "", []string{q.m.Client(q.consumers[i].Conn)}, "the queue has an exclusive consumer, so the other consumers receive no messages")
 	}
 	q.checkSelectors()
@@ -225,13 +226,13 @@ func (q *diagnosis) checkSelectors() {
 	var all []string
 	for _, c := range q.consumers {
 		sel, err := selector.Parse(c.Spec.Selector)
-		if c.Spec.Selector == "" || err != nil || slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return sel.Match(s.Identifier) }) {
+		if c.Spec.Selector == "" || err != nil || slices.ContainsFunc(q.undelivered, func(s master.Seen) bool { return sel.Match(s.Identifier) }) {
 			return
 		}
 		all = append(all, fmt.Sprintf("%s has the selector %s", q.m.Client(c.Conn), c.Spec.Selector))
 	}
 	remedy := "start a consumer whose selector matches the messages, or move them"
-	forwarded := slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return s.Identifier(message.BrokerPath) != nil })
+	forwarded := slices.ContainsFunc(q.undelivered, func(s master.Seen) bool { return s.Identifier(message.BrokerPath) != nil })
 	if forwarded && slices.ContainsFunc(all, func(s string) bool { return strings.Contains(s, message.BrokerPath) }) {
 		remedy = "a bridge forwards no message back or beyond its messageTTL: raise that, set replayWhenNoConsumers, or consume the messages here"
 	}
@@ -260,7 +261,7 @@ func (m *Model) Client(id string) string {
 	}
 	info, err := b.Connection(id)
 	switch {
-	case errors.Is(err, broker.ErrNoConnection):
+	case errors.Is(err, master.ErrNoConnection):
 		return id
 	case info.ClientID != "":
 		return fmt.Sprintf("client %q at %s", info.ClientID, info.Remote)
@@ -275,7 +276,7 @@ func (m *Model) Oldest(ctx context.Context, d message.Destination) time.Time {
 	if err != nil || d.Kind.IsTopic() {
 		return time.Time{}
 	}
-	page, err := b.Browse(ctx, d.Name, broker.Question{Most: 1, Bare: true})
+	page, err := b.Browse(ctx, d.Name, master.Question{Most: 1, Bare: true})
 	if err != nil || len(page.Messages) == 0 || page.Messages[0].Message.Timestamp <= 0 {
 		return time.Time{}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/station"
@@ -39,7 +40,7 @@ func TestWhy(t *testing.T) {
 	for i := range stuck.Ways {
 		w := &stuck.Ways[i]
 		t.Run(w.Code, func(t *testing.T) {
-			st := station.New(t, broker.Config{})
+			st := station.New(t, master.Config{})
 			s := st.Model.With(model.User{Name: "op", Role: model.Admin})
 			q := &stuck.Queue{TB: t, Station: st, Name: "q"}
 			q.Stop(w)
@@ -52,7 +53,7 @@ func TestWhy(t *testing.T) {
 			case "paused":
 				err = s.Pause(t.Context(), "q", false)
 			case "selector":
-				_, err = s.Move(t.Context(), "q", broker.Selection{}, message.Destination{Kind: message.Queue, Name: "other"})
+				_, err = s.Move(t.Context(), "q", master.Selection{}, message.Destination{Kind: message.Queue, Name: "other"})
 			case "transaction":
 				err = s.EndTransaction(t.Context(), "1:71:", true)
 			default:
@@ -73,7 +74,7 @@ func TestWhy(t *testing.T) {
 // A bridge's selector also has the conditions of its remote consumer.
 func TestWhyBlamesABridgeOnlyForForwardedMessages(t *testing.T) {
 	for _, path := range []any{nil, "[east]"} {
-		st := station.New(t, broker.Config{})
+		st := station.New(t, master.Config{})
 		q := &stuck.Queue{TB: t, Station: st, Name: "q"}
 		c, m := q.Connect("bridge"), &message.Message{ID: "ID:1", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true}
 		if path != nil {

@@ -3,7 +3,7 @@ package model
 import (
 	"fmt"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -47,7 +47,7 @@ func (m *Model) Warnings() []Warning {
 	if u.Blocked > 0 {
 		all = append(all, Warning{"quorate.blockedProducers", fmt.Sprintf("%d producers are blocked by flow control", u.Blocked), st.Node})
 	}
-	b.Each(func(d *broker.DestinationStats) {
+	b.Each(func(d *master.DestinationStats) {
 		if lacksConsumers(d) && len(all) < maxWarnings {
 			all = append(all, Warning{"org.apache.activemq.noConsumer", fmt.Sprintf("Queue %s has no consumers", d.Destination.Name), d.Destination.String()})
 		}
@@ -56,7 +56,7 @@ func (m *Model) Warnings() []Warning {
 }
 
 // lacksConsumers reports whether d is a queue with producers and no consumers.
-func lacksConsumers(d *broker.DestinationStats) bool {
+func lacksConsumers(d *master.DestinationStats) bool {
 	return d.Destination.Kind == message.Queue && d.Consumers == 0 && d.Producers > 0
 }
 

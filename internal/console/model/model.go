@@ -7,7 +7,7 @@
 //	                     Session                 the user, role checks, the audit log
 //	                     Model                   destinations, clients, messages, health, diagnosis
 //	                       │
-//	              broker.Broker, Node            the master's broker; cluster and configuration
+//	              master.Broker, Node            the master's broker; cluster and configuration
 //
 // Package broker defines the types for destinations, subscriptions, connections and producers.
 package model
@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -32,7 +32,7 @@ type Node interface {
 	console.Witness
 
 	// Serving returns the broker, or console.ErrNotMaster.
-	Serving() (*broker.Broker, error)
+	Serving() (*master.Broker, error)
 	Facts() Facts
 	Figures() Figures
 }
@@ -65,7 +65,7 @@ type Connector struct {
 type Model struct {
 	Node
 	Dial   forward.Dial        // nil outside a cluster; must be set before the first request
-	Traces broker.TraceHistory // of this node's terms as master
+	Traces master.TraceHistory // of this node's terms as master
 
 	requests requestIDs
 	now      func() time.Time
@@ -101,19 +101,19 @@ type Totals struct {
 	Messages                               uint64 // pending in queues and durable subscriptions
 	InFlight                               int
 	Enqueued, Dispatched, Dequeued         uint64
-	DequeueCount                           uint64 // see broker.DestinationStats.DequeueCount
+	DequeueCount                           uint64 // see master.DestinationStats.DequeueCount
 	Expired, Dead, Redelivered             uint64
 	Consumers, Producers, Connections      int
 	Away                                   int // durable subscriptions without a consumer
-	Sizes                                  broker.Spread
-	Usage                                  broker.UsageStats
+	Sizes                                  master.Spread
+	Usage                                  master.UsageStats
 }
 
 // Sum returns the sums over all destinations of a broker.
-func Sum(b *broker.Broker) Totals {
+func Sum(b *master.Broker) Totals {
 	t := Totals{Usage: b.Usage(), Connections: b.ConnectionCount()}
 	t.Messages = t.Usage.Stored
-	b.Walk(func(f *broker.Found) bool {
+	b.Walk(func(f *master.Found) bool {
 		d := f.Counted()
 		t.add(&d)
 		return true
@@ -121,7 +121,7 @@ func Sum(b *broker.Broker) Totals {
 	return t
 }
 
-func (t *Totals) add(d *broker.DestinationStats) {
+func (t *Totals) add(d *master.DestinationStats) {
 	t.Messages += d.Pending
 	t.InFlight += d.InFlight
 	t.DequeueCount += d.DequeueCount()

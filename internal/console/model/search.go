@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -27,17 +27,17 @@ const (
 
 // columns maps each sortable column of a destination list to its value. The name column needs no
 // function.
-var columns = map[string]func(*broker.DestinationStats) uint64{
+var columns = map[string]func(*master.DestinationStats) uint64{
 	"name":      nil,
-	"messages":  func(d *broker.DestinationStats) uint64 { return d.Pending },
-	"inFlight":  func(d *broker.DestinationStats) uint64 { return uint64(d.InFlight) },
-	"bytes":     func(d *broker.DestinationStats) uint64 { return d.Bytes },
-	"consumers": func(d *broker.DestinationStats) uint64 { return uint64(d.Consumers) },
-	"producers": func(d *broker.DestinationStats) uint64 { return uint64(d.Producers) },
-	"enqueued":  func(d *broker.DestinationStats) uint64 { return d.Enqueued },
-	"dequeued":  func(d *broker.DestinationStats) uint64 { return d.Dequeued },
-	"expired":   func(d *broker.DestinationStats) uint64 { return d.Expired },
-	"dead":      func(d *broker.DestinationStats) uint64 { return d.Dead },
+	"messages":  func(d *master.DestinationStats) uint64 { return d.Pending },
+	"inFlight":  func(d *master.DestinationStats) uint64 { return uint64(d.InFlight) },
+	"bytes":     func(d *master.DestinationStats) uint64 { return d.Bytes },
+	"consumers": func(d *master.DestinationStats) uint64 { return uint64(d.Consumers) },
+	"producers": func(d *master.DestinationStats) uint64 { return uint64(d.Producers) },
+	"enqueued":  func(d *master.DestinationStats) uint64 { return d.Enqueued },
+	"dequeued":  func(d *master.DestinationStats) uint64 { return d.Dequeued },
+	"expired":   func(d *master.DestinationStats) uint64 { return d.Expired },
+	"dead":      func(d *master.DestinationStats) uint64 { return d.Dead },
 }
 
 // Columns returns the names of the columns by which destinations can be sorted.
@@ -45,7 +45,7 @@ func Columns() []string { return slices.Sorted(maps.Keys(columns)) }
 
 // Destinations returns one page of the destinations of the given kinds, and the total number of
 // matches. Destinations with equal sort values are ordered by name.
-func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.DestinationStats, total int, err error) {
+func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []master.DestinationStats, total int, err error) {
 	order, descending := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
 	column, known := columns[order]
 	if !known {
@@ -56,7 +56,7 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.Des
 		return nil, 0, m.Elsewhere(err)
 	}
 	text := strings.ToLower(s.Text)
-	found := b.Find(func(f *broker.Found) bool {
+	found := b.Find(func(f *master.Found) bool {
 		return !f.Durable() && slices.Contains(kinds, f.Destination().Kind) && (text == "" || Matches(text, strings.ToLower(f.Destination().Name)))
 	})
 	switch {
@@ -76,7 +76,7 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.Des
 // requests then contain that form. If several destinations have that form, the name stays unchanged.
 func (m *Model) Written(d message.Destination) string {
 	if b, err := m.Serving(); err == nil {
-		found := b.Find(func(f *broker.Found) bool {
+		found := b.Find(func(f *master.Found) bool {
 			return !f.Durable() && f.Destination().Kind == d.Kind && string([]rune(f.Destination().Name)) == d.Name
 		})
 		if len(found) == 1 {
@@ -87,7 +87,7 @@ func (m *Model) Written(d message.Destination) string {
 }
 
 // sorted orders destinations by a column. The sort is stable, so ties stay in name order.
-func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, descending bool) []broker.Found {
+func sorted(found []master.Found, column func(*master.DestinationStats) uint64, descending bool) []master.Found {
 	type row struct {
 		at    int
 		value uint64
@@ -103,7 +103,7 @@ func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, 
 		}
 		return cmp.Compare(a.value, b.value)
 	})
-	out := make([]broker.Found, len(rows))
+	out := make([]master.Found, len(rows))
 	for i, r := range rows {
 		out[i] = found[r.at]
 	}

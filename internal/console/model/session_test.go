@@ -7,14 +7,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
 // TestEveryOperationChecksTheRole finds the operations by reflection, so that it covers a new one too.
 func TestEveryOperationChecksTheRole(t *testing.T) {
-	m := station.New(t, broker.Config{Name: "localhost"}).Model
+	m := station.New(t, master.Config{Name: "localhost"}).Model
 	session := reflect.ValueOf(m.With(model.User{Name: "ann", Role: model.Monitor}))
 	for i := range session.NumMethod() {
 		name, method := session.Type().Method(i).Name, session.Method(i)

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -36,7 +36,7 @@ type slaveNode struct {
 	edge console.EdgeState
 }
 
-func (slaveNode) Serving() (*broker.Broker, error) { return nil, console.ErrNotMaster }
+func (slaveNode) Serving() (*master.Broker, error) { return nil, console.ErrNotMaster }
 
 func (n slaveNode) Status() console.Status {
 	st := n.Node.Status()
@@ -178,13 +178,13 @@ func TestPeersReachOnlyForwardedSocketPaths(t *testing.T) {
 // The master asks the other nodes with POST, which a read-only console forbids its users.
 func TestTraceOnReadOnlyConsole(t *testing.T) {
 	s := restrictedBy(t, mapping("/*", "admin", "true", `<property name="method" value="POST"/>`), "")
-	former, master := s.slaveConfig, s.slaveConfig
-	former.Model, master.Model = s.Model, model.New(s.Model.Node, time.Now)
-	station.New(t, broker.Config{TraceTerm: former.Model.Traces.Term(1, 0)})
+	former, ms := s.slaveConfig, s.slaveConfig
+	former.Model, ms.Model = s.Model, model.New(s.Model.Node, time.Now)
+	station.New(t, master.Config{TraceTerm: former.Model.Traces.Term(1, 0)})
 	var serving sync.WaitGroup
 	t.Cleanup(serving.Wait)
 	var asked atomic.Bool
-	master.Model.Dial = func(_ context.Context, member string) (net.Conn, error) {
+	ms.Model.Dial = func(_ context.Context, member string) (net.Conn, error) {
 		if member == forward.Master || asked.Swap(true) {
 			return nil, nil
 		}
@@ -192,9 +192,9 @@ func TestTraceOnReadOnlyConsole(t *testing.T) {
 		serving.Go(func() { forward.Serve(t.Context(), "node1", far, web.Forwarded(former, web.Local(former.Model))) })
 		return near, nil
 	}
-	station.New(t, broker.Config{TraceTerm: master.Model.Traces.Term(2, 1)})
-	master.Model.Node = twoMembers{s.Model.Node}
-	if _, body := (&testConsole{t: t}).listen(master).do(request{path: "/api/v1/trace?id=x", user: "mon:pw"}); !strings.Contains(body, `"historyMissing":false`) {
+	station.New(t, master.Config{TraceTerm: ms.Model.Traces.Term(2, 1)})
+	ms.Model.Node = twoMembers{s.Model.Node}
+	if _, body := (&testConsole{t: t}).listen(ms).do(request{path: "/api/v1/trace?id=x", user: "mon:pw"}); !strings.Contains(body, `"historyMissing":false`) {
 		t.Error(body)
 	}
 }
@@ -218,7 +218,7 @@ func TestLostHistoryAgesOut(t *testing.T) {
 	}
 	s.Model.Node = twoMembers{s.Model.Node}
 	for i, want := range []string{"true", "true", "false"} { // each term takes a chunk, and two are kept
-		station.New(t, broker.Config{TraceBytes: 1, TraceTerm: s.Model.Traces.Term(uint64(i+2), uint64(i+1))}).Send(t, "q", "text")
+		station.New(t, master.Config{TraceBytes: 1, TraceTerm: s.Model.Traces.Term(uint64(i+2), uint64(i+1))}).Send(t, "q", "text")
 		if _, body := s.do(request{path: "/api/v1/trace?id=x", user: "monitor"}); !strings.Contains(body, `"historyMissing":true,"historyLost":`+want) {
 			t.Errorf("term %d: %s", i+2, body)
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -95,7 +96,7 @@ func nameInPath(path string) string {
 }
 
 // destination parses the destination of a request. A name without a type is a topic. b may be nil.
-func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destination, error) {
+func (g *gateway) destination(r *http.Request, b *master.Broker) (message.Destination, error) {
 	name := cmp.Or(r.FormValue("destination"), nameInPath(r.URL.Path))
 	patterns, separators, respelled := g.patterns(), "", false
 	if b != nil {

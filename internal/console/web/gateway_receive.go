@@ -38,14 +38,14 @@ type reader struct {
 	once   sync.Once
 
 	mu   sync.Mutex
-	conn *broker.Conn // nil until the login completes
+	conn broker.Conn // nil until the login completes
 
 	grant   string // the identity that opened the connection; see grantOf
 	account string // the user, for maxReaders
 	warned  bool   // the last request got errBacklog; guarded by readers.mu
 
 	busy chan struct{} // holds a token while a request uses the reader
-	subs map[subscriptionKey]*broker.Subscription
+	subs map[subscriptionKey]broker.Subscription
 	idle *time.Timer
 
 	expiry *time.Timer // closes the reader when the token of its last request expires; nil without a client id
@@ -109,7 +109,7 @@ func (s *slot) putBack(d *broker.Delivery, how broker.Result) {
 	s.got <- d // the slot is empty, because at most one message is unacknowledged
 }
 
-func slotOf(s *broker.Subscription) *slot { return s.Value().(*slot) }
+func slotOf(s broker.Subscription) *slot { return s.Value().(*slot) }
 
 // Deliver implements broker.Outlet. A subscription requests one message at a time.
 func (r *reader) Deliver(d *broker.Delivery) {
@@ -160,7 +160,7 @@ func (r *reader) explain(err error) error {
 }
 
 func newReader() *reader {
-	return &reader{closed: make(chan struct{}), busy: make(chan struct{}, 1), subs: map[subscriptionKey]*broker.Subscription{}}
+	return &reader{closed: make(chan struct{}), busy: make(chan struct{}, 1), subs: map[subscriptionKey]broker.Subscription{}}
 }
 
 // connect opens a broker connection as the session's user. The broker's permissions apply to a user

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -35,7 +36,7 @@ func TestSlowLogin(t *testing.T) {
 	if _, _, err := rs.find(readerKey{user: "ann", client: "slow"}, ""); !errors.Is(err, errBusy) {
 		t.Errorf("a second request while the first logs in: %v", err)
 	}
-	st := station.New(t, broker.Config{})
+	st := station.New(t, master.Config{})
 	r, release, err := rs.acquire(st.Model.With(model.User{Name: "bob"}), "quick", "")
 	if err != nil || r.conn == nil {
 		t.Fatal(err)
@@ -50,7 +51,7 @@ func TestSlowLogin(t *testing.T) {
 
 func TestReaderEndsWithItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st, g := station.New(t, broker.Config{}), newGateway(func() []webaccess.PathSpec { return nil }, nil).(*gateway)
+		st, g := station.New(t, master.Config{}), newGateway(func() []webaccess.PathSpec { return nil }, nil).(*gateway)
 		get := func(query string) int {
 			w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
 			g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, messagesPath+"/news?"+query, nil))
@@ -86,7 +87,7 @@ func TestRenewedTokenKeepsTheSubscription(t *testing.T) {
 	for _, realm := range []func() *access.Guard{func() *access.Guard { return nil }, load("roles")} {
 		synctest.Test(t, func(t *testing.T) {
 			const lifetime = 10 * time.Second
-			st := station.New(t, broker.Config{Access: guard})
+			st := station.New(t, master.Config{Access: guard})
 			server := New(Config{Model: st.Model, Guard: guard, Realm: realm, Logger: slog.New(slog.DiscardHandler)})
 			token := func(group string) string {
 				return tokens.Token("ann", issuer.Claims{"exp": time.Now().Add(lifetime).Unix(), "groups": group})
@@ -131,7 +132,7 @@ func TestRenewedTokenKeepsTheSubscription(t *testing.T) {
 }
 
 func TestResetOfStatisticsNeedsAnOperator(t *testing.T) {
-	st := station.New(t, broker.Config{Statistics: broker.StatisticsPlugin{Enabled: true}})
+	st := station.New(t, master.Config{Statistics: master.StatisticsPlugin{Enabled: true}})
 	for role, want := range map[model.Role]int{model.Monitor: http.StatusForbidden, model.Operator: http.StatusOK} {
 		w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Role: role, Client: true, OfBroker: true}).Into(t.Context())
 		const request = messagesPath + "/ActiveMQ.Statistics.Broker?JMSReplyTo=queue://r&ActiveMQ.Statistics.Broker.Reset=true"
@@ -164,8 +165,8 @@ func TestEachUserHasItsOwnLimitOfClientIDs(t *testing.T) {
 func TestBlockedSendEndsWithItsClient(t *testing.T) {
 	for _, ofBroker := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			var cfg broker.Config
-			cfg.Policies.Default = &broker.Entry{Policy: broker.DefaultPolicy()}
+			var cfg master.Config
+			cfg.Policies.Default = &master.Entry{Policy: master.DefaultPolicy()}
 			cfg.Policies.Default.Policy.QueueMessages = 1
 			st := station.New(t, cfg)
 			st.Send(t, "full", "text")
@@ -213,7 +214,7 @@ func topicClient(t *testing.T, st *station.Station) func(login, method, query st
 
 func TestOtherLoginDropsNoBacklogSilently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		want := topicClient(t, station.New(t, broker.Config{}))
+		want := topicClient(t, station.New(t, master.Config{}))
 		want("first", "GET", "", 204, "")
 		want("old", "GET", "", 204, "")
 		want("old", "POST", "body=1", 200, "")
@@ -227,7 +228,7 @@ func TestOtherLoginDropsNoBacklogSilently(t *testing.T) {
 
 func TestMessageExpiresBetweenRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		want := topicClient(t, station.New(t, broker.Config{}))
+		want := topicClient(t, station.New(t, master.Config{}))
 		want("", "GET", "", 204, "")
 		want("", "POST", "body=expired&JMSTimeToLive=500", 200, "")
 		want("", "POST", "body=valid&JMSTimeToLive=5000", 200, "")
@@ -238,7 +239,7 @@ func TestMessageExpiresBetweenRequests(t *testing.T) {
 
 func TestAbandonedReceiveWritesNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		want := topicClient(t, station.New(t, broker.Config{}))
+		want := topicClient(t, station.New(t, master.Config{}))
 		want("", "GET", "", 204, "")
 		want("", "POST", "body=1", 200, "")
 		want("", "ABORT", "", 204, "")
@@ -249,7 +250,7 @@ func TestAbandonedReceiveWritesNoMessage(t *testing.T) {
 func TestListKeepsItsTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const list = "destination=queue://a,topic://news"
-		want := topicClient(t, station.New(t, broker.Config{}))
+		want := topicClient(t, station.New(t, master.Config{}))
 		want("", "GET", list, 204, "")
 		want("", "POST", "body=1", 200, "")
 		want("", "POST", "body=2", 200, "")
@@ -265,7 +266,7 @@ func TestListKeepsItsTopic(t *testing.T) {
 func TestClosedSubscriptionIsReportedOnce(t *testing.T) {
 	for kind, status := range map[string]int{"type=topic": 409, "type=queue": 204} {
 		synctest.Test(t, func(t *testing.T) {
-			st := station.New(t, broker.Config{})
+			st := station.New(t, master.Config{})
 			want := topicClient(t, st)
 			for pause, status := range map[time.Duration]int{0: status, time.Minute: status, 2 * readerIdleTimeout: 204} {
 				want("", "GET", kind, 204, "")
@@ -282,7 +283,7 @@ func TestClosedSubscriptionIsReportedOnce(t *testing.T) {
 func TestListTakesOnlyRequestedQueueMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const list = "destination=queue://a,topic://news"
-		st := station.New(t, broker.Config{})
+		st := station.New(t, master.Config{})
 		want := topicClient(t, st)
 		want("", "ABORT", list, 204, "")
 		want("", "GET", list, 204, "") // while the pull of the aborted request is pending
@@ -299,7 +300,7 @@ func TestListHoldsNoQueueMessageBetweenRequests(t *testing.T) {
 		for _, method := range []string{"ABORT", "GET"} {
 			t.Run(method+" "+list, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					st := station.New(t, broker.Config{})
+					st := station.New(t, master.Config{})
 					want := topicClient(t, st)
 					want("", method, list, 204, "")
 					st.Send(t, "a", "1")
@@ -356,9 +357,9 @@ func TestResponseHasTheRedeliveredFlag(t *testing.T) {
 func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
 	for _, client := range []string{"", "c"} {
 		synctest.Test(t, func(t *testing.T) {
-			p := broker.DefaultPolicy()
+			p := master.DefaultPolicy()
 			p.AllExclusive = true
-			st := station.New(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}})
+			st := station.New(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}})
 			g := newGateway(func() []webaccess.PathSpec { return nil }, nil)
 			st.Send(t, "q", "1")
 			st.Send(t, "q", "2")
@@ -396,18 +397,18 @@ func TestStalledAnswerDelaysOtherRequestsOnce(t *testing.T) {
 }
 
 func TestTopicReaderHasThePrefetchOfItsPolicy(t *testing.T) {
-	for name, change := range map[string]func(*broker.Policy){
-		"constant": func(p *broker.Policy) { p.PendingLimit = 2 },
-		"rate":     func(p *broker.Policy) { p.PendingRate = 2 },
-		"abort": func(p *broker.Policy) {
+	for name, change := range map[string]func(*master.Policy){
+		"constant": func(p *master.Policy) { p.PendingLimit = 2 },
+		"rate":     func(p *master.Policy) { p.PendingRate = 2 },
+		"abort": func(p *master.Policy) {
 			p.Slow.Abort, p.Slow.CheckPeriod, p.Slow.MaxDuration = true, time.Second, time.Second
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := broker.DefaultPolicy()
+			p := master.DefaultPolicy()
 			change(&p)
 			t.Log(name)
-			want := topicClient(t, station.New(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}))
+			want := topicClient(t, station.New(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}}))
 			want("", "GET", "", 204, "")
 			for i := range 10 {
 				want("", "POST", fmt.Sprint("body=", i), 200, "")
@@ -422,7 +423,7 @@ func TestTopicReaderHasThePrefetchOfItsPolicy(t *testing.T) {
 
 func TestDestinationOptionsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st := station.New(t, broker.Config{})
+		st := station.New(t, master.Config{})
 		topicClient(t, st)("", "POST", "body=1&destination=queue://q%3Fconsumer.exclusive%3Dtrue", 400, "")
 		if err := st.Broker.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "n", Topic: "t?consumer.retroactive=true"}); err == nil {
 			t.Error("the options have become a part of the subscription's topic")

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
@@ -18,8 +18,8 @@ import (
 // pipeTo connects to a new console, whose queue "full" blocks a send. It writes each text after the server has handled the
 // previous one. The channel is closed when the server has closed the connection.
 func pipeTo(t *testing.T, texts ...string) (net.Conn, chan struct{}) {
-	var cfg broker.Config
-	cfg.Policies.Default = &broker.Entry{Policy: broker.DefaultPolicy()}
+	var cfg master.Config
+	cfg.Policies.Default = &master.Entry{Policy: master.DefaultPolicy()}
 	cfg.Policies.Default.Policy.QueueMessages = 1
 	st := station.New(t, cfg)
 	st.Send(t, "full", "text")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/security/webaccess"
@@ -29,7 +29,7 @@ func TestRefusedTokenIsExplainedInTheLog(t *testing.T) {
 	guard, none := func() *access.Guard { return cfg.Access }, func() *access.Guard { return nil }
 	for name, c := range map[string]Config{"broker": {Realm: none, Guard: guard}, "realm": {Realm: guard}} {
 		var log strings.Builder
-		c.Model, c.Logger = station.New(t, broker.Config{Name: "localhost"}).Model, slog.New(slog.NewTextHandler(&log, nil))
+		c.Model, c.Logger = station.New(t, master.Config{Name: "localhost"}).Model, slog.New(slog.NewTextHandler(&log, nil))
 		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api/v1/me", nil), httptest.NewRecorder()
 		r.Header.Set("Authorization", "Bearer "+tokens.Token("ann", issuer.Claims{"exp": 1000}))
 		New(c).http.Handler.ServeHTTP(w, r)
@@ -75,7 +75,7 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 
 func TestHandlerWithoutRestrictionsIsNotServed(t *testing.T) {
 	open := &webaccess.Policy{Constraints: []webaccess.Constraints{{{Paths: []webaccess.PathSpec{"/"}}}}}
-	s := New(Config{Model: station.New(t, broker.Config{Name: "localhost"}).Model, Logger: slog.New(slog.DiscardHandler), Policy: open})
+	s := New(Config{Model: station.New(t, master.Config{Name: "localhost"}).Model, Logger: slog.New(slog.DiscardHandler), Policy: open})
 	w := httptest.NewRecorder()
 	s.guarded(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api/new", nil))
 	if w.Code != http.StatusNotFound {

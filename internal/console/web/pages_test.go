@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/stuck"
 	"github.com/quorate/quorate/internal/testkit/window"
@@ -64,7 +65,7 @@ func TestPagesKeepToTheSelection(t *testing.T) {
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Click("td.tick input")
 	page.See(".meant", "1 selected")
-	if got, err := s.Broker.Remove(t.Context(), "orders", broker.Selection{Most: 1}); got.Done != 1 {
+	if got, err := s.Broker.Remove(t.Context(), "orders", master.Selection{Most: 1}); got.Done != 1 {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	page.See(".meant", "no longer available")
@@ -83,7 +84,7 @@ func TestPagesKeepToTheSelection(t *testing.T) {
 
 func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	page := openBrowser(t)
-	s := openFor(t, nil, nil, func(c *broker.Config) { c.Bin = broker.Bin{Keep: time.Hour, Bytes: 1} })
+	s := openFor(t, nil, nil, func(c *master.Config) { c.Bin = master.Bin{Keep: time.Hour, Bytes: 1} })
 	s.Send(t, "orders", "1")
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Press("Purge …")
@@ -100,12 +101,12 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 
 func TestPagesDeleteOnlyTheConfirmedMessagesOfTheBin(t *testing.T) {
 	page := openBrowser(t)
-	s := openFor(t, nil, nil, func(c *broker.Config) { c.Bin = broker.Bin{Keep: time.Hour} })
+	s := openFor(t, nil, nil, func(c *master.Config) { c.Bin = master.Bin{Keep: time.Hour} })
 	remove := func(bodies ...string) {
 		for _, body := range bodies {
 			s.Send(t, "orders", body)
 		}
-		if _, err := s.Broker.Remove(t.Context(), "orders", broker.Selection{}); err != nil {
+		if _, err := s.Broker.Remove(t.Context(), "orders", master.Selection{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -124,7 +125,7 @@ func TestPagesDeleteOnlyTheConfirmedMessagesOfTheBin(t *testing.T) {
 func TestPagesOfferAnOperatorOnlyTheBinEntriesOfExistingQueues(t *testing.T) {
 	page, users := openBrowser(t), access.NewUsers()
 	users.Add("admin", "admin", "operator") // the browser's login
-	s := openFor(t, users, nil, func(c *broker.Config) { c.Bin = broker.Bin{Keep: time.Hour} })
+	s := openFor(t, users, nil, func(c *master.Config) { c.Bin = master.Bin{Keep: time.Hour} })
 	for _, name := range []string{"kept", "gone"} {
 		s.Send(t, name, "1")
 		if err := s.Broker.Purge(t.Context(), name); err != nil {
@@ -205,7 +206,7 @@ func TestPagesKeepToTheSelectionAfterACopy(t *testing.T) {
 	page.Enter("name", "copies")
 	page.See("dialog h2", "1 processed")
 	page.Confirm()
-	if got, err := s.Broker.Remove(t.Context(), "orders", broker.Selection{Most: 1}); got.Done != 1 {
+	if got, err := s.Broker.Remove(t.Context(), "orders", master.Selection{Most: 1}); got.Done != 1 {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	page.See(".meant", "no longer available")

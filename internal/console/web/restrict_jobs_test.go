@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
@@ -14,7 +14,7 @@ import (
 func recordOfJob(t *testing.T, beans string, e exchange) string {
 	t.Helper()
 	s, records := restrictedBy(t, beans, ""), make(chan string, 1)
-	s.Station = station.New(t, broker.Config{Name: "localhost", OperatorMaySend: func(record string) bool {
+	s.Station = station.New(t, master.Config{Name: "localhost", OperatorMaySend: func(record string) bool {
 		select {
 		case records <- record:
 		default:

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/security/access"
@@ -35,7 +35,7 @@ func TestLateBodyNeedsACurrentLogin(t *testing.T) {
 			var realm atomic.Pointer[access.Guard]
 			realm.Store(realmOf("ann", "secret", groups))
 			served := false
-			s := New(Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Model: station.New(t, broker.Config{}).Model, Realm: realm.Load})
+			s := New(Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Model: station.New(t, master.Config{}).Model, Realm: realm.Load})
 			r := httptest.NewRequest(http.MethodPost, "/api/jolokia", strings.NewReader("{}"))
 			r.SetBasicAuth("ann", "secret")
 			s.guarded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -77,7 +77,7 @@ func TestTokenExpiresDuringARequest(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var guard atomic.Pointer[access.Guard]
 			guard.Store(cfg.Access)
-			s := New(Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Model: station.New(t, broker.Config{}).Model, Guard: guard.Load})
+			s := New(Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Model: station.New(t, master.Config{}).Model, Guard: guard.Load})
 			r := httptest.NewRequest(http.MethodGet, "/api/v1/me", nil)
 			r.Header.Set("Authorization", "Bearer "+tokens.Token("ann", issuer.Claims{"exp": time.Now().Add(time.Second).Unix(), "groups": "admins"}))
 			got := errors.New("the request was refused at once")

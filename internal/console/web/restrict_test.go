@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/web"
@@ -60,7 +61,7 @@ func restrictedBy(t *testing.T, beans, jolokia string) *restricted {
 	users := access.NewUsers()
 	users.Add("outsider", "pw", "admin")
 	guard := &access.Guard{Login: users}
-	s := &restricted{Station: station.New(t, broker.Config{Name: "localhost"}), t: t}
+	s := &restricted{Station: station.New(t, master.Config{Name: "localhost"}), t: t}
 	s.Send(t, "orders", "text")
 	master := web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: cfg.Console.Policy, LatestPolicy: s.latest.Load,
 		Realm: func() *access.Guard { return cfg.Console.Users }, Guard: func() *access.Guard { return guard }}

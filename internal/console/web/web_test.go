@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -47,14 +47,14 @@ func open(t testing.TB, realm bool) *testConsole {
 }
 
 // openFor starts a console with the given realm users and broker users.
-func openFor(t testing.TB, realm *access.Users, guard *access.Guard, changes ...func(*broker.Config)) *testConsole {
+func openFor(t testing.TB, realm *access.Users, guard *access.Guard, changes ...func(*master.Config)) *testConsole {
 	t.Helper()
 	var own *access.Guard
 	if realm != nil {
 		own = &access.Guard{Login: realm}
 	}
 	cfg := web.Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Realm: func() *access.Guard { return own }}
-	var serving broker.Config
+	var serving master.Config
 	for _, change := range changes {
 		change(&serving)
 	}

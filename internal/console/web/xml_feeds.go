@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -92,7 +92,7 @@ func destinationsFeed(w http.ResponseWriter, r *http.Request, kind message.Kind)
 	}
 	e := newXMLWriter(w)
 	e.open(kind.String() + "s")
-	b.Each(func(d *broker.DestinationStats) {
+	b.Each(func(d *master.DestinationStats) {
 		if d.Destination.Kind != kind || d.Durable != nil {
 			return
 		}

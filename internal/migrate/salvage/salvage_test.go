@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/cluster/recovery"
 	"github.com/quorate/quorate/internal/cluster/replica"
@@ -147,7 +148,7 @@ func TestUnsearchedDirectoryIsReported(t *testing.T) {
 
 // withBacklog returns a store with one message in a subscription to topic, and a function that changes the store.
 func withBacklog(t *testing.T, topic string) (_ *store.Store, _ store.QueueID, apply func(*store.Batch)) {
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	n.Broker.Stop(broker.ErrUnknown)
 	apply = func(b *store.Batch) {
 		done := make(chan error, 1)

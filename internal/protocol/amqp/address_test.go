@@ -5,7 +5,7 @@ import (
 	"testing"
 	"unsafe"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -31,7 +31,7 @@ func TestLinkConsumesOnlyWhatItsSourceRequests(t *testing.T) {
 		"two selectors":                {source: wire.Source{Filter: selectors}, refused: true},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			c.target.Address = wire.Opt[string]{Value: "q", Set: !c.target.Dynamic}
 			p.write(&wire.Attach{Name: "s", Role: wire.RoleSender, Target: &c.target})
@@ -59,7 +59,7 @@ func TestLinkConsumesOnlyWhatItsSourceRequests(t *testing.T) {
 
 func TestAnonymousSenderParsesAddressesLikeALink(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		to := wire.Some("q?consumer.exclusive=true")
 		fill(t, address, "", wire.AppendMessage(nil, &wire.Message{Properties: &wire.Properties{To: to}, Body: wire.Value{Value: "x"}}))
 		p := open(t, address, "a")
@@ -73,7 +73,7 @@ func TestAnonymousSenderParsesAddressesLikeALink(t *testing.T) {
 // ActiveMQ makes such a subscription durable.
 func TestSubscriptionNameOptionIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.write(receiver(0, wire.Source{Address: wire.Some("topic://t?consumer.subscriptionName=s")}))
 		if want[*wire.Attach](p).Source != nil {

@@ -32,12 +32,6 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 )
 
-// Broker has the broker methods that authenticate and register a connection.
-type Broker interface {
-	LogIn(broker.ConnInfo) (*broker.Login, error)
-	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-}
-
 // Options configure a connection. The zero value is usable.
 type Options struct {
 	// BrokerName is the container id sent to clients. The default is "localhost".
@@ -123,7 +117,7 @@ func (o Options) withDefaults() Options {
 // If conn has a method Established(), Serve calls it once the client has logged in. If conn has a
 // method Fault(error), Serve calls it with client misbehavior that should be reported to the
 // operator.
-func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
+func Serve(ctx context.Context, conn net.Conn, b broker.Broker, o Options) error {
 	c := newConnection(conn, b, o.withDefaults())
 	defer c.EndWith(ctx)()
 	if c.handshake() {

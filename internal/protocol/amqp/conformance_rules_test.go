@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -50,7 +50,7 @@ func (p *peer) close() {
 
 func TestCloseIsTheLastFrame(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		fill(t, address, "q", repeated(50, text("x"))...)
 		p := openWith(t, address, &wire.Open{ContainerID: "a", IdleTimeout: wire.Some[uint32](20)})
 		p.consume(0, "q", 50)
@@ -68,7 +68,7 @@ func TestCloseIsTheLastFrame(t *testing.T) {
 
 func TestFramesAfterAnErrorAreDiscarded(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		frames := wire.AppendFrame(nil, 0, &wire.Begin{}, nil) // the channel is in use
@@ -82,7 +82,7 @@ func TestFramesAfterAnErrorAreDiscarded(t *testing.T) {
 
 func TestIdleConnectionIsClosedWithError(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Inactivity: 50 * time.Millisecond})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Inactivity: 50 * time.Millisecond})
 		p := dial(t, address)
 		p.raw(wire.AppendFrame([]byte(wire.ProtocolAMQP), 0, &wire.Open{ContainerID: "a"}, nil))
 		must[string](t)(p.r.Protocol())
@@ -101,7 +101,7 @@ func TestFramingErrors(t *testing.T) {
 		"channel": wire.AppendFrame(nil, channelMax+1, &wire.Begin{}, nil),
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxFrame: 600})
+			_, address := serve(t, master.Config{}, Options{WithoutSASL: true, MaxFrame: 600})
 			p := open(t, address, name)
 			p.raw(frame)
 			p.wantCondition(want[*wire.Close](p).Error, wire.FramingError)
@@ -113,7 +113,7 @@ func TestFramingErrors(t *testing.T) {
 // frame, and on an error description that is truncated in the middle of a character.
 func TestErrorFitsTheClientsFrame(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		for i, size := range []uint32{wire.MinMaxFrameSize, wire.MinMaxFrameSize + 1, 1 << 20} {
 			p := openWith(t, address, &wire.Open{ContainerID: strings.Repeat("a", i+1), MaxFrameSize: wire.Some(size)})
 			p.r.SetLimit(size)
@@ -131,7 +131,7 @@ func TestErrorFitsTheClientsFrame(t *testing.T) {
 func TestUnsettledMessagesReturn(t *testing.T) {
 	for name, ending := range map[string]wire.Composite{"suspend": &wire.Detach{}, "detach": &wire.Detach{Closed: true}, "end": &wire.End{}, "close": &wire.Close{}} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			fill(t, address, "q", text("x"))
 			p, other := open(t, address, "a"), open(t, address, "b")
 			link := receiver(0, wire.Source{Address: wire.Some("q"), DefaultOutcome: accepted})
@@ -155,7 +155,7 @@ func TestUnsettledMessagesReturn(t *testing.T) {
 
 func TestLinksWithOneName(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		p.produce(1, "q")
@@ -176,7 +176,7 @@ func TestLinksWithOneName(t *testing.T) {
 
 func TestFramesForDetachedLinkAreIgnored(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.write(&wire.Attach{Name: "refused", Role: wire.RoleSender})
 		for handle := range uint32(2) { // handle 1 was never attached
@@ -193,7 +193,7 @@ func TestFramesForDetachedLinkAreIgnored(t *testing.T) {
 func TestSettleModes(t *testing.T) {
 	for name, mode := range map[string]uint8{"settled": wire.SendSettled, "unsettled": wire.SendUnsettled} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, withoutSASL)
+			n, address := serve(t, master.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			second := wire.Some(wire.ReceiveSecond)
 			p.write(&wire.Attach{Name: "s", Handle: 1, Role: wire.RoleSender, RcvSettleMode: second, Target: &wire.Target{Address: wire.Some("q")}})
@@ -241,7 +241,7 @@ func TestTransferFlags(t *testing.T) {
 		"resumed":                    {wire.Transfer{Resume: true}, wire.Transfer{}, 0},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, withoutSASL)
+			n, address := serve(t, master.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			p.produce(0, "q")
 			c.first.DeliveryID, c.first.DeliveryTag, c.first.More = wire.Some[uint32](0), []byte{0}, true
@@ -260,7 +260,7 @@ func TestTransferFlags(t *testing.T) {
 
 func TestModified(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		fill(t, address, "q", text("x"))
 		p := open(t, address, "a")
 		p.consume(0, "q", 2)
@@ -281,7 +281,7 @@ func TestModified(t *testing.T) {
 
 func TestControlLink(t *testing.T) {
 	attach := func(t *testing.T, outcomes ...wire.Symbol) *peer {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, t.Name())
 		p.write(&wire.Attach{Name: "tx", Handle: 9, Role: wire.RoleSender, Source: &wire.Source{Outcomes: outcomes}, Coordinator: &wire.Coordinator{}})
 		if c := want[*wire.Attach](p).Coordinator; c == nil || !slices.Contains(c.Capabilities, "amqp:local-transactions") {
@@ -305,7 +305,7 @@ func TestControlLink(t *testing.T) {
 		p.wantCondition(want[*wire.Detach](p).Error, wire.IllegalState)
 	})
 	solo.Run(t, "presettled discharge", func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, t.Name())
 		tx := p.declare(9)
 		p.produce(0, "q")

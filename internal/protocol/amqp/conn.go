@@ -22,14 +22,14 @@ type connection struct {
 	opt    Options
 	conn   net.Conn
 	remote string
-	broker Broker
+	broker broker.Broker
 	reader *wire.Reader
 
 	// Set during login and constant afterwards.
 	login    *broker.Login // result of the SASL exchange, or nil without SASL
 	user     string        // user name sent by the client
 	password string
-	bc       *broker.Conn // nil before the Open
+	bc       broker.Conn // nil before the Open
 	clientID string
 	userID   string // JMSXUserID of the client's messages
 	maxFrame uint32 // the client's max-frame-size, in bytes
@@ -54,7 +54,7 @@ type connection struct {
 	out     writer
 }
 
-func newConnection(conn net.Conn, b Broker, o Options) *connection {
+func newConnection(conn net.Conn, b broker.Broker, o Options) *connection {
 	c := &connection{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	c.out.c = c
 	c.closing = newBarrier(func() { c.PushLast(item{body: &wire.Close{}}) })

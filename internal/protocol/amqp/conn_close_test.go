@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -68,7 +68,7 @@ func TestCloseRepliesFollowEarlierOutcomes(t *testing.T) {
 	} {
 		for name, frames := range endings {
 			solo.Run(t, work+"/"+name, func(t *testing.T) {
-				n, address := serve(t, broker.Config{}, withoutSASL)
+				n, address := serve(t, master.Config{}, withoutSASL)
 				fill(t, address, "q", text("x"))
 				p := open(t, address, "a")
 				p.consume(0, "q", 1)
@@ -99,7 +99,7 @@ func TestNoCloseReplyAfterUnknownOutcome(t *testing.T) {
 	for _, transaction := range []bool{false, true} {
 		for name, frames := range endings {
 			solo.Run(t, name+map[bool]string{true: " beside a transaction"}[transaction], func(t *testing.T) {
-				n, address := serve(t, broker.Config{}, withoutSASL)
+				n, address := serve(t, master.Config{}, withoutSASL)
 				fill(t, address, "q", text("1"), text("2"))
 				p := open(t, address, "a")
 				p.consume(0, "q", 2)
@@ -123,7 +123,7 @@ func TestNoCloseReplyAfterUnknownOutcome(t *testing.T) {
 
 func TestDetachWithErrorFollowsEarlierOutcomes(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
+		n, address := serve(t, master.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
 		fill(t, address, "q", text("x"))
 		p := open(t, address, "a")
 		p.produce(0, "q")
@@ -141,7 +141,7 @@ func TestDetachWithErrorFollowsEarlierOutcomes(t *testing.T) {
 
 func TestDetachIsAnsweredInKind(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		for _, closed := range []bool{false, true} {
 			p.consume(0, "q", 0)
@@ -157,7 +157,7 @@ func TestTemporaryDestinationEndsWithItsLink(t *testing.T) {
 	for _, kind := range []wire.Symbol{"temporary-queue", "temporary-topic"} {
 		for _, ending := range []string{"detach", "end"} {
 			solo.Run(t, string(kind)+"/"+ending, func(t *testing.T) {
-				_, address := serve(t, broker.Config{}, withoutSASL)
+				_, address := serve(t, master.Config{}, withoutSASL)
 				p := open(t, address, "a")
 				p.write(&wire.Attach{Name: "creator", Role: wire.RoleSender, Target: &wire.Target{Dynamic: true, Capabilities: []wire.Symbol{kind}}})
 				temp := want[*wire.Attach](p).Target.Address.Value
@@ -193,7 +193,7 @@ func TestSettlementWithoutOutcome(t *testing.T) {
 		left    int
 	}{"no default": {nil, 1}, "default accepted": {accepted, 0}} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, withoutSASL)
+			n, address := serve(t, master.Config{}, withoutSASL)
 			fill(t, address, "q", text("x"))
 			p := open(t, address, "a")
 			p.write(receiver(0, wire.Source{Address: wire.Some("q"), DefaultOutcome: c.outcome}))
@@ -212,7 +212,7 @@ func TestSettlementWithoutOutcome(t *testing.T) {
 // Neither a presettled nor an aborted message gets a disposition, and only the presettled one is stored.
 func TestPresettledAndAbortedTransfers(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](0), DeliveryTag: []byte{1}, Settled: wire.Some(true)}, text("x")))

@@ -10,6 +10,7 @@ import (
 	client "github.com/Azure/go-amqp"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -33,7 +34,7 @@ func TestExternal(t *testing.T) {
 		"without a certificate": func(c net.Conn) net.Conn { return c },
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			n := solo.Start(t, broker.Config{})
+			n := solo.Start(t, master.Config{})
 			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, wrap(conn), n.Clients(), Options{}) })
 			conn, err := client.NewConn(testContext(t), solo.Dial(t, address), &client.ConnOptions{SASLType: client.SASLTypeExternal("")})
 			if err == nil {
@@ -48,7 +49,7 @@ func TestExternal(t *testing.T) {
 
 func TestLimitAtLoginIsLogged(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		serve := func(ctx context.Context, conn net.Conn, b *broker.Broker) { _ = Serve(ctx, conn, b, withoutSASL) }
+		serve := func(ctx context.Context, conn net.Conn, b broker.Broker) { _ = Serve(ctx, conn, b, withoutSASL) }
 		solo.WantLoggedLimit(t, serve, func(address, client string) {
 			p := dial(t, address)
 			p.raw([]byte(wire.ProtocolAMQP))

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -18,17 +19,17 @@ var withoutSASL = Options{WithoutSASL: true}
 
 // limited returns policies under which the queue "narrow" holds n messages and then blocks
 // producers.
-func limited(n int64) broker.Policies {
-	p := broker.DefaultPolicy()
+func limited(n int64) master.Policies {
+	p := master.DefaultPolicy()
 	p.QueueMessages = n
-	return broker.Policies{Entries: []broker.Entry{{Pattern: "narrow", Policy: p}}}
+	return master.Policies{Entries: []master.Entry{{Pattern: "narrow", Policy: p}}}
 }
 
 // TestCredit checks that a consumer receives exactly as many messages as it has credit for [AMQP
 // 2.6.7].
 func TestCredit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		for i := range 5 {
@@ -63,7 +64,7 @@ func TestCredit(t *testing.T) {
 // message.
 func TestDrainWithinMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		p.send(0, blob(strings.Repeat("x", 3<<20), true), 1<<20, nil)
@@ -94,7 +95,7 @@ func TestDrainWithinMessage(t *testing.T) {
 // 2.6.7].
 func TestInitialDeliveryCount(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Credit: 5})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Credit: 5})
 		p := open(t, address, "a")
 		const first = math.MaxUint32 - 2
 		p.write(&wire.Attach{Name: "q", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some("q")}, InitialDeliveryCount: wire.Some[uint32](first)})
@@ -113,7 +114,7 @@ func TestInitialDeliveryCount(t *testing.T) {
 // [AMQP 2.7.6].
 func TestRanges(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "a")
 		p.produce(1, "b")
@@ -138,7 +139,7 @@ func TestRanges(t *testing.T) {
 		p.write(&wire.End{})
 		want[*wire.End](p)
 		for _, q := range []string{"a", "b"} {
-			if left, _, err := n.Broker.Count(t.Context(), q, broker.Question{}); err != nil || left != 0 {
+			if left, _, err := n.Broker.Count(t.Context(), q, master.Question{}); err != nil || left != 0 {
 				t.Errorf("%d messages are left in %s: %v", left, q, err)
 			}
 		}
@@ -149,7 +150,7 @@ func TestRanges(t *testing.T) {
 // and not on rollback. After a rollback, the client keeps its unsettled messages [AMQP 4.4].
 func TestTransactions(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.write(&wire.Attach{Name: "tx", Handle: 9, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}, InitialDeliveryCount: wire.Some[uint32](0)})
 		order := func(v wire.Composite) wire.State {
@@ -202,7 +203,7 @@ func TestTransactions(t *testing.T) {
 // if the delivery state of the discharge message names the same transaction.
 func TestDischargeWithTransactionalState(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		tx := p.declare(9)
 		id := p.id
@@ -218,7 +219,7 @@ func TestDischargeWithTransactionalState(t *testing.T) {
 func TestRefusedMessageFailsCommit(t *testing.T) {
 	for name, refused := range map[string][]byte{"without a destination": text("x"), "too long": text(strings.Repeat("x", 2000))} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
+			n, address := serve(t, master.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
 			p := open(t, address, "a")
 			tx := &wire.TransactionalState{TxnID: p.declare(9)}
 			p.produce(0, "")
@@ -236,7 +237,7 @@ func TestRefusedMessageFailsCommit(t *testing.T) {
 			if _, ok := d.State.(*wire.Rejected); !ok {
 				t.Errorf("the commit is answered by %+v", d.State)
 			}
-			if got, _, err := n.Broker.Count(t.Context(), "q", broker.Question{}); err != nil || got != 1 {
+			if got, _, err := n.Broker.Count(t.Context(), "q", master.Question{}); err != nil || got != 1 {
 				t.Errorf("the queue has %d messages, want only the one sent before the transaction: %v", got, err)
 			}
 		})
@@ -247,7 +248,7 @@ func TestRefusedMessageFailsCommit(t *testing.T) {
 // that messages accepted in the transaction are redelivered.
 func TestAbandonedTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		tx := p.declare(9)
 		p.produce(0, "q")
@@ -266,7 +267,7 @@ func TestAbandonedTransaction(t *testing.T) {
 // if a transaction holds its messages.
 func TestUnsubscribeWithinTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		tx := p.declare(9)
 		p.write(&wire.Attach{
@@ -282,7 +283,7 @@ func TestUnsubscribeWithinTransaction(t *testing.T) {
 		want[*wire.Detach](p)
 		p.send(9, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: &wire.Discharge{TxnID: tx}}}), 512, nil)
 		for ctx := testContext(t); ; {
-			_, err := n.Broker.BrowseDurable(ctx, "a", "sub", broker.Question{})
+			_, err := n.Broker.BrowseDurable(ctx, "a", "sub", master.Question{})
 			if broker.KindOf(err) == broker.KindNotFound {
 				return
 			} else if ctx.Err() != nil {
@@ -297,7 +298,7 @@ func TestUnsubscribeWithinTransaction(t *testing.T) {
 // messages.
 func TestResendDeduplication(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		const short = "ID:0b5f3c:1:1:2"
 		long := "ID:" + strings.Repeat("x", maxKeptText) + ":1:1:2"
 		for name, all := range map[string]int{"qpid-jms:sender:" + short + ":queue://": 1, "qpid-jms:sender:" + long + ":queue://": 1, "router": 2} {
@@ -317,7 +318,7 @@ func TestResendDeduplication(t *testing.T) {
 				p.write(&wire.Close{})
 				want[*wire.Close](p)
 			}
-			if got, _, err := n.Broker.Count(t.Context(), name, broker.Question{}); err != nil || got != all {
+			if got, _, err := n.Broker.Count(t.Context(), name, master.Question{}); err != nil || got != all {
 				t.Errorf("%s: %d messages, want %d: %v", name, got, all, err)
 			}
 		}
@@ -329,7 +330,7 @@ func TestResendDeduplication(t *testing.T) {
 func TestBlockedProducer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const credit = 24 // the blocked messages are four times duplex.Waiting
-		_, address := serve(t, broker.Config{Policies: limited(2), Limits: broker.Limits{SendTimeout: testTimeout}}, Options{WithoutSASL: true, Credit: credit})
+		_, address := serve(t, master.Config{Policies: limited(2), Limits: master.Limits{SendTimeout: testTimeout}}, Options{WithoutSASL: true, Credit: credit})
 		p := open(t, address, "a")
 		p.produce(0, "narrow")
 		big := blob(strings.Repeat("x", 200<<10), true)
@@ -364,7 +365,7 @@ func TestBlockedProducer(t *testing.T) {
 // right after the commit. This includes messages that are queued after a blocked message.
 func TestCommitBeforeDisconnect(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{Policies: limited(1), Limits: broker.Limits{SendTimeout: testTimeout}}, withoutSASL)
+		_, address := serve(t, master.Config{Policies: limited(1), Limits: master.Limits{SendTimeout: testTimeout}}, withoutSASL)
 		p := open(t, address, "a")
 		tx := &wire.TransactionalState{TxnID: p.declare(9)}
 		p.produce(0, "")
@@ -405,7 +406,7 @@ func TestCommitBeforeDisconnect(t *testing.T) {
 // unknown link.
 func TestConsumerDetachBeforeAttachReply(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		n.Hold(true, false)
 		p.write(&wire.Attach{Name: "new", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("new")}, Target: &wire.Target{}})
@@ -431,7 +432,7 @@ func TestConsumerDetachBeforeAttachReply(t *testing.T) {
 // still receives the reply.
 func TestHalfClose(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.write(&wire.Close{})
 		check(t, p.conn.CloseWrite())
@@ -443,7 +444,7 @@ func TestHalfClose(t *testing.T) {
 // control. The reply is sent once that message has been stored.
 func TestHalfCloseAfterBlockedMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{Policies: limited(1), Limits: broker.Limits{SendTimeout: testTimeout}}, withoutSASL)
+		_, address := serve(t, master.Config{Policies: limited(1), Limits: master.Limits{SendTimeout: testTimeout}}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "narrow")
 		p.produce(1, "token")
@@ -476,7 +477,7 @@ func TestHalfCloseAfterBlockedMessage(t *testing.T) {
 // settlement is unknown.
 func TestCloseWithUnknownOutcome(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		p.send(0, text("x"), 512, nil)
@@ -524,7 +525,7 @@ func TestProtocolViolations(t *testing.T) {
 		"a transfer the wrong way": {func(p *peer) { p.consume(1, "q", 1); p.send(1, text("x"), 600, nil) }, wire.NotAllowed},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Credit: 2, MaxMessage: 1000})
+			_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Credit: 2, MaxMessage: 1000})
 			p := open(t, address, name)
 			c.do(p)
 			for {
@@ -552,7 +553,7 @@ func TestProtocolViolations(t *testing.T) {
 // messages is detached.
 func TestTooManyPartialMessages(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
 		p := open(t, address, "a")
 		var all [3]wire.Transfer
 		var rest []byte
@@ -585,7 +586,7 @@ func TestTooManyPartialMessages(t *testing.T) {
 // transit are dropped, and a new session may reuse the channel.
 func TestSessionAfterViolation(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		p.write(&wire.Attach{Name: "other", Role: wire.RoleSender})
@@ -623,7 +624,7 @@ func TestUnsupportedHandshake(t *testing.T) {
 		"an earlier version": {"AMQP\x01\x01\x00\x0a", wire.ProtocolAMQP},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := dial(t, address)
 			p.raw([]byte(c.say))
 			if got, err := p.r.Protocol(); err != nil || got != c.want {
@@ -632,7 +633,7 @@ func TestUnsupportedHandshake(t *testing.T) {
 		})
 	}
 	solo.Run(t, "a large frame", func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := dial(t, address)
 		p.raw([]byte(wire.ProtocolSASL + "\x00\x10\x00\x00\x02\x01\x00\x00"))
 		data, err := io.ReadAll(p.conn)

@@ -21,7 +21,7 @@ type consumer struct {
 	remoteHandle   uint32 // the client's handle
 	dest           message.Destination
 	name           string              // of the link; after the Attach, of its subscription if it has one
-	conn           *broker.Conn        // the link's own request queue in the broker
+	conn           broker.Conn         // the link's own request queue in the broker
 	temp           message.Destination // temporary destination that is deleted with the link, or zero
 	durable        bool
 	group          string // group of a shared subscription; see broker.Spec
@@ -40,9 +40,9 @@ type consumer struct {
 	demandMu sync.Mutex // held during a request for messages, so the latest request reflects the latest credit
 
 	// Guarded by connection.mu.
-	sub             *broker.Subscription // nil until Subscribe has returned
-	failed          bool                 // Subscribe returned an error
-	onSubClosed     func(error)          // set if the link ended before Subscribe returned; called when sub has ended
+	sub             broker.Subscription // nil until Subscribe has returned
+	failed          bool                // Subscribe returned an error
+	onSubClosed     func(error)         // set if the link ended before Subscribe returned; called when sub has ended
 	closed          bool
 	detached        bool // the Detach has been answered
 	onlyPrefetched  bool // the application has seen no unsettled delivery; constant once closed is set
@@ -328,8 +328,8 @@ func (k *consumer) sendFlow() {
 	}})
 }
 
-func (k *consumer) localHandle() uint32      { return k.handle }
-func (k *consumer) brokerConn() *broker.Conn { return k.conn }
+func (k *consumer) localHandle() uint32     { return k.handle }
+func (k *consumer) brokerConn() broker.Conn { return k.conn }
 
 // detach ends the subscription at once, so that its unsettled messages return to their queue. A
 // message that has an outcome in an open transaction stays reserved until the transaction is

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -13,7 +13,7 @@ import (
 // Both consumers claim the second message at the next master, and neither has had an answer.
 func TestReleasedDeliveryYieldsToTheConsumerThatAcceptedIt(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		if !n.ThroughEdge() {
 			t.Skip("only an edge keeps its connections")
 		}

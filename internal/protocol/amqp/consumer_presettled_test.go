@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -20,7 +20,7 @@ func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 		backlog = append(backlog, blob(strconv.Itoa(i)+strings.Repeat(" ", 20<<10), false))
 	}
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		fill(t, address, strings.Join(names, ","), backlog...)
 		for _, name := range names {
 			ending, seen := endings[name][0], map[string]bool{}

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -14,7 +14,7 @@ import (
 // message that is refused again is dead-lettered.
 func TestRefusedRedeliveryAfterFailover(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "sender")
 		p.produce(0, "q")
 		for _, s := range []string{"1", "2"} {
@@ -62,7 +62,7 @@ func TestUnsettledMessageIsFlaggedAfterItsLinkEnds(t *testing.T) {
 		"end of Qpid JMS":    {"QpidJMS", &wire.End{}, 1},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			fill(t, address, "q", text("x"))
 			for i, count := range []uint32{0, c.want, c.want} {
 				p := open(t, address, strconv.Itoa(i), wire.Pair{Key: wire.Symbol("product"), Value: c.product})

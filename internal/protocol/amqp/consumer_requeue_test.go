@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func TestPresettledMessageThatWasNotSentWhole(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		body := strings.Repeat("x", 2000)
 		p.produce(0, "q")
@@ -41,7 +41,7 @@ func TestPresettledMessageThatWasNotSentWhole(t *testing.T) {
 func TestTransactionalStateWithoutOutcome(t *testing.T) {
 	for name, settled := range map[string]bool{"settled": true, "not settled": false} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			tx := p.declare(9)
 			p.produce(0, "q")

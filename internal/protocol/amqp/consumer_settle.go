@@ -174,7 +174,7 @@ func dlqCause(e *wire.Error) string {
 
 // settle passes the outcome of the deliveries from first to last to the broker. It returns false if
 // the subscription has ended, in which case the deliveries return to their queue.
-func (k *consumer) settle(first, last uint64, result broker.Outcome, tx *broker.Tx, done func(error)) bool {
+func (k *consumer) settle(first, last uint64, result broker.Outcome, tx broker.Tx, done func(error)) bool {
 	k.subMu.Lock()
 	defer k.subMu.Unlock()
 	if k.subClosed {

@@ -3,7 +3,7 @@ package amqp
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -26,7 +26,7 @@ func (p *peer) join(handle uint32, name string, durable uint32, capabilities ...
 // the subscription is kept while it has a link.
 func TestSharedLinks(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true})
 		a, b := open(t, address, "a"), open(t, address, "b")
 		if got := a.join(0, "audit|global", wire.DurableUnsettled, "global").OfferedCapabilities; len(got) != 1 || got[0] != "SHARED-SUBS" {
 			t.Errorf("the link offers %v, want SHARED-SUBS, which Qpid JMS looks for", got)
@@ -69,7 +69,7 @@ func TestSharedLinks(t *testing.T) {
 // A link with this name would keep the clients of $share/a/prices from subscribing.
 func TestSharedNameOfMQTTIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true})
 		p := open(t, address, "a")
 		p.write(&wire.Attach{Name: "SHARED:prices", Role: wire.RoleReceiver, Target: &wire.Target{}, Source: &wire.Source{
 			Address: wire.Some("topic://other"), Durable: wire.DurableUnsettled, Capabilities: []wire.Symbol{"topic", "shared"},

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -25,7 +26,7 @@ import (
 // link whose client has just revoked the credit.
 func TestLateMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n := solo.Start(t, broker.Config{})
+		n := solo.Start(t, master.Config{})
 		all := make(chan *connection, 2)
 		address := n.Serve(func(ctx context.Context, conn net.Conn) {
 			c := newConnection(conn, n.Clients(), withoutSASL.withDefaults())
@@ -59,7 +60,7 @@ func TestLateMessage(t *testing.T) {
 // credit.
 func TestUnlimitedWindowAndCredit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		p.send(0, text("x"), 512, nil)
@@ -73,7 +74,7 @@ func TestUnlimitedWindowAndCredit(t *testing.T) {
 // redelivered.
 func TestSettledInAnyOrder(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		for _, s := range []string{"1", "2", "3"} {
@@ -100,7 +101,7 @@ func TestSettledInAnyOrder(t *testing.T) {
 // unknown.
 func TestUnsubscribeWithUnknownOutcome(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.write(&wire.Attach{
 			Name: "sub", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled}, Target: &wire.Target{},
@@ -119,11 +120,11 @@ func TestRefusedUnsubscribe(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var guard atomic.Pointer[access.Guard]
 		guard.Store(&access.Guard{Login: access.Modules{{Check: access.Guest{User: "guest"}}}})
-		n, address := serve(t, broker.Config{Access: guard.Load}, withoutSASL)
+		n, address := serve(t, master.Config{Access: guard.Load}, withoutSASL)
 		p := open(t, address, "a")
 		p.join(0, "audit", wire.DurableUnsettled)
 		p.credit(0, 0, 1, false)
-		bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
+		bc := must[broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
 		if err := bc.Send(&message.Message{Destination: message.Destination{Kind: message.Topic, Name: "prices"}, Format: message.Text, Body: []byte("1"), Persistent: true}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +145,7 @@ func TestRefusedUnsubscribe(t *testing.T) {
 // trickle sends the numbers 0 to all-1 to queue q and keeps the queue nearly empty. It stays at
 // most ahead messages ahead of the reader of the returned channel.
 func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
-	bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
+	bc := must[broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
 	sent := make(chan int, ahead)
 	var sending sync.WaitGroup
 	sending.Go(func() {
@@ -174,7 +175,7 @@ func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
 func TestOrderWithSmallCredit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const window, all = 10, 3000
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.consume(1, "q", window)
 		sent := trickle(t, n, all, 2*window)
@@ -197,7 +198,7 @@ func TestOrderWithSmallCredit(t *testing.T) {
 func TestOrderWithDrains(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const all = 1000
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.consume(1, "q", 0)
 		sent := trickle(t, n, all, 3)
@@ -229,7 +230,7 @@ func TestOrderWithDrains(t *testing.T) {
 // that another consumer receives the remaining messages.
 func TestUnsettled(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Unsettled: 4})
 		p := open(t, address, "hoarder")
 		p.produce(0, "q")
 		for i := range 8 {
@@ -258,7 +259,7 @@ func TestUnsettled(t *testing.T) {
 // messages from the recreated queue.
 func TestQueueRecreated(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.consume(1, "q", 0) // creates the queue
 		p.write(&wire.Detach{Handle: 1, Closed: true})
@@ -284,7 +285,7 @@ func TestQueueRecreated(t *testing.T) {
 
 func TestSimultaneousDrainsOfAnEmptyQueue(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.consume(0, "q", 0)
 		p.consume(1, "q", 0)

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -31,7 +31,7 @@ func FuzzConnection(f *testing.F) {
 	f.Add(frames(&wire.Attach{Name: "d", Role: wire.RoleReceiver, Source: &wire.Source{Dynamic: true}}, &wire.Attach{Name: "n", Handle: 2, Role: wire.RoleReceiver}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		solo.Test(t, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			p := dial(t, address)
 			p.raw([]byte(wire.ProtocolAMQP))
 			p.write(&wire.Open{ContainerID: "c"})

@@ -8,7 +8,7 @@ import (
 
 	client "github.com/Azure/go-amqp"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -47,7 +47,7 @@ func testContext(t testing.TB) context.Context {
 // outcome.
 func TestGoClient(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{MaxFrame: 600})
+		_, address := serve(t, master.Config{}, Options{MaxFrame: 600})
 		ctx := testContext(t)
 		s := goSession(ctx, t, address)
 		to := must[*client.Sender](t)(s.NewSender(ctx, "orders", nil))
@@ -98,7 +98,7 @@ func TestRefusedLinks(t *testing.T) {
 		"others' temporary queue": {"temp-queue://ID:nobody", client.ReceiverOptions{}, client.ErrCondNotFound},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			ctx := testContext(t)
 			_, err := goSession(ctx, t, address).NewReceiver(ctx, c.address, &c.options)
 			var e *client.Error

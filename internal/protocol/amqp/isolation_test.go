@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -72,7 +72,7 @@ func (p *peer) drain(handle, count, credit uint32) (n int) {
 
 func TestBrowserWithoutCreditStopsNoOtherLink(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		large := strings.Repeat("x", 100<<10)
 		fill(t, address, "backlog", repeated(30, text(large))...)
 		fill(t, address, "other", text("order"))
@@ -107,7 +107,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 		"durable":  {Address: wire.Some("topic://backlog"), Durable: wire.DurableUnsettled},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			topic := strings.HasPrefix(source.Address.Value, "topic:")
 			if !topic {
 				fill(t, address, "backlog", backlog...)
@@ -151,7 +151,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 // A link takes no message from its queue while the incoming window of its session is closed.
 func TestClosedWindowLeavesMessagesToOthers(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.writeOn(1, &wire.Begin{})
 		p.writeOn(1, receiver(0, wire.Source{Address: wire.Some("q")}))
@@ -180,7 +180,7 @@ func TestMaxMessageSize(t *testing.T) {
 		"topic":          {"topic://t", wire.Source{Address: wire.Some("topic://t")}, text, false},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
+			_, address := serve(t, master.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			small := receiver(0, c.source)
 			small.MaxMessageSize = wire.Some[uint64](1000)
@@ -219,7 +219,7 @@ func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
 	for name, o := range map[string]Options{"count": {Unsettled: 4}, "bytes": {UnsettledBytes: 1000}} {
 		solo.Run(t, name, func(t *testing.T) {
 			o.WithoutSASL = true
-			_, address := serve(t, broker.Config{}, o)
+			_, address := serve(t, master.Config{}, o)
 			fill(t, address, "hoarded", repeated(4, nonPersistent("x"))...)
 			fill(t, address, "other", nonPersistent("1"), nonPersistent("2"), nonPersistent("3"))
 			p := open(t, address, "a")
@@ -240,7 +240,7 @@ func TestUnsettledBytes(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const messages = 14
 		large := strings.Repeat("x", 256<<10)
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
 		fill(t, address, "stored", repeated(messages, blob(large, true))...)
 		fill(t, address, "q", repeated(messages, blob(large, false))...)
 		p := open(t, address, "a")
@@ -271,7 +271,7 @@ func TestUnsettledLimitsDoNotStopTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const messages = 12
 		body := strings.Repeat("x", 10_000)
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4, UnsettledBytes: 40_000})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Unsettled: 4, UnsettledBytes: 40_000})
 		fill(t, address, "q", repeated(messages, nonPersistent(body))...)
 		p := open(t, address, "a")
 		tx := p.declare(9)
@@ -290,7 +290,7 @@ func TestTransactionRetainsBoundedBytes(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const messages = 8
 		body := strings.Repeat("x", 10_000)
-		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 10_000})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, UnsettledBytes: 10_000})
 		fill(t, address, "q", repeated(messages, nonPersistent(body))...)
 		p := open(t, address, "a")
 		tx := p.declare(9)

@@ -24,7 +24,7 @@ type producer struct {
 	name         string              // link name, up to maxKeptText
 	dest         message.Destination // zero if each message names its destination
 	temp         message.Destination // temporary destination that is deleted with the link, or zero
-	conn         *broker.Conn        // the link's own request queue in the broker
+	conn         broker.Conn         // the link's own request queue in the broker
 	line         duplex.Line
 	process      func(*incoming) // handles each complete message
 
@@ -194,8 +194,8 @@ func (p *producer) flow(f *wire.Flow) {
 	}
 }
 
-func (p *producer) localHandle() uint32      { return p.handle }
-func (p *producer) brokerConn() *broker.Conn { return p.conn }
+func (p *producer) localHandle() uint32     { return p.handle }
+func (p *producer) brokerConn() broker.Conn { return p.conn }
 
 func (p *producer) detach(_ bool, done func(error)) {
 	c := p.s.c

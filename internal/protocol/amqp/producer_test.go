@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -29,7 +29,7 @@ func TestBeyondCredit(t *testing.T) {
 
 func TestSenderCreatesItsQueue(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		open(t, address, "a").produce(0, "q")
 		wantMessages(t, n, "q", 0) // fails if the queue does not exist
 	})
@@ -39,7 +39,7 @@ func TestSenderCreatesItsQueue(t *testing.T) {
 // replies to the link's Attach before it replies to the Detach.
 func TestSenderDetachBeforeAttachReply(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		n.Hold(true, false)
 		p.write(&wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("q")}})

@@ -3,7 +3,7 @@ package amqp
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/codec/payload/jms"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -11,7 +11,7 @@ import (
 
 func TestReplayedMessageIsMarkedAsRetained(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "c")
 		p.produce(0, "topic://t")
 		p.send(0, wire.AppendMessage(nil, &wire.Message{

@@ -8,7 +8,7 @@ import (
 
 	client "github.com/Azure/go-amqp"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -16,7 +16,7 @@ func TestScheduledMessageThatIsSentAgain(t *testing.T) {
 	for _, transformer := range []string{"jms", "native"} {
 		for annotation, value := range map[string]any{"x-opt-delivery-cron": "* * * * *", "x-opt-delivery-delay": int64(60_000)} {
 			solo.Run(t, fmt.Sprint(transformer, " ", annotation), func(t *testing.T) {
-				n, address := serve(t, broker.Config{}, Options{Transformer: transformer})
+				n, address := serve(t, master.Config{}, Options{Transformer: transformer})
 				ctx := t.Context()
 				s, m := goSession(ctx, t, address), client.NewMessage(make([]byte, 70_000)) // a large body is written in parts
 				m.Header = &client.MessageHeader{TTL: time.Hour}
@@ -38,7 +38,7 @@ func TestScheduledMessageThatIsSentAgain(t *testing.T) {
 
 func TestTimeToLiveStartsAfterTheDelay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		s, m := goSession(ctx, t, address), client.NewMessage([]byte("late"))
@@ -50,7 +50,7 @@ func TestTimeToLiveStartsAfterTheDelay(t *testing.T) {
 
 func TestAnnotationRepeatsWithoutEnd(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		m := client.NewMessage([]byte("tick"))

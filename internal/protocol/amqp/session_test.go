@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -14,7 +14,7 @@ import (
 // distinguish the replies.
 func TestHandleAndChannelReuse(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
 		for range 2 {
@@ -55,7 +55,7 @@ func TestHandleAndChannelReuse(t *testing.T) {
 // the connection unless the delivery ids start at 0, as they do in ActiveMQ.
 func TestRestoredSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		sender := open(t, address, "sender")
 		sender.produce(0, "q")
 		for range 2 {
@@ -76,7 +76,7 @@ func TestRestoredSession(t *testing.T) {
 
 func TestFilterWithABinaryDescriptorIsNotApplied(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "c")
 		p.write(receiver(0, wire.Source{Address: wire.Some("q"), Filter: wire.Map{{Key: wire.Symbol("f"), Value: wire.Described{Descriptor: []byte("x")}}}}))
 		if source := want[*wire.Attach](p).Source; source == nil || len(source.Filter) > 0 {
@@ -89,7 +89,7 @@ func TestFilterWithABinaryDescriptorIsNotApplied(t *testing.T) {
 func TestArrayWithTwoDescriptorsIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const placeholder, array = "12345678", "\xe0\x08\x01\x00\x53\x01\x00\x53\x02\x41"
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p, a := open(t, address, "c"), receiver(0, wire.Source{Address: wire.Some("q")})
 		a.Target = &wire.Target{DynamicNodeProperties: wire.Map{{Key: wire.Symbol("k"), Value: placeholder}}}
 		p.raw(bytes.Replace(wire.AppendFrame(nil, 0, a, nil), wire.AppendValue(nil, placeholder), []byte(array), 1))

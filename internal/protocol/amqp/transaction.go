@@ -16,7 +16,7 @@ const maxTransactions = 1000
 // A transaction is a local transaction declared by the client. Any link of the connection may send
 // or settle messages in it. Its fields are guarded by connection.mu.
 type transaction struct {
-	tx          *broker.Tx
+	tx          broker.Tx
 	controlLink *producer    // the coordinator link that declared the transaction
 	pending     int          // messages received but not yet passed to the broker
 	staged      []*unsettled // deliveries that have an outcome in the transaction
@@ -48,7 +48,7 @@ func (c *connection) hasPartial(t *transaction) bool {
 }
 
 // brokerTx returns the broker's transaction, or nil if t is nil.
-func (t *transaction) brokerTx() *broker.Tx {
+func (t *transaction) brokerTx() broker.Tx {
 	if t == nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -48,7 +49,7 @@ func (p *peer) wantAccepted(id uint32) {
 // wantMessages checks how many messages a queue has.
 func wantMessages(t *testing.T, n *solo.Node, queue string, want int) {
 	t.Helper()
-	if got, _, err := n.Broker.Count(t.Context(), queue, broker.Question{}); err != nil || got != want {
+	if got, _, err := n.Broker.Count(t.Context(), queue, master.Question{}); err != nil || got != want {
 		t.Errorf("%s has %d messages, want %d: %v", queue, got, want, err)
 	}
 }
@@ -56,7 +57,7 @@ func wantMessages(t *testing.T, n *solo.Node, queue string, want int) {
 // inTransaction returns a client with an open transaction, and one delivery from the queue q on handle 0.
 func inTransaction(t *testing.T) (n *solo.Node, p *peer, tx []byte, id uint32) {
 	t.Helper()
-	n, address := serve(t, broker.Config{}, withoutSASL)
+	n, address := serve(t, master.Config{}, withoutSASL)
 	fill(t, address, "q", text("work"))
 	p = open(t, address, "a")
 	tx = p.declare(9)
@@ -166,7 +167,7 @@ func TestDetachWithinTransaction(t *testing.T) {
 			"durable": {Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled},
 		} {
 			solo.Run(t, name+"/"+kind, func(t *testing.T) {
-				_, address := serve(t, broker.Config{}, withoutSASL)
+				_, address := serve(t, master.Config{}, withoutSASL)
 				p := open(t, address, "a")
 				tx := p.declare(9)
 				attach := func() {
@@ -197,7 +198,7 @@ func TestDetachWithinTransaction(t *testing.T) {
 func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
 	for name, durable := range map[string]uint32{"durable": wire.DurableUnsettled, "not durable": wire.DurableNone} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, withoutSASL)
+			n, address := serve(t, master.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			tx := p.declare(9)
 			p.write(receiver(0, wire.Source{Address: wire.Some("topic://t"), Durable: durable}))
@@ -209,7 +210,7 @@ func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
 			p.send(1, text("y"), 512, &wire.TransactionalState{TxnID: tx})
 			p.write(&wire.Detach{Closed: true})
 			want[*wire.Detach](p)
-			if _, err := n.Broker.BrowseDurable(t.Context(), "a", "link 0", broker.Question{}); broker.KindOf(err) != broker.KindNotFound {
+			if _, err := n.Broker.BrowseDurable(t.Context(), "a", "link 0", master.Question{}); broker.KindOf(err) != broker.KindNotFound {
 				t.Errorf("the subscription outlives the Detach: %v", err)
 			}
 			p.wantAccepted(p.discharge(tx, false))
@@ -298,7 +299,7 @@ func TestRetirementAfterADetach(t *testing.T) {
 // The broker ends a session and drops its frames, which belong to a transaction of another session.
 func TestEndedSessionFailsItsTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		tx := p.declare(9)
 		second := func(body wire.Composite, payload []byte) { p.raw(wire.AppendFrame(nil, 1, body, payload)) }
@@ -336,7 +337,7 @@ func TestRetirementAfterADetachAndARollback(t *testing.T) {
 
 func TestRetirementOfADetachedPrefetch(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, withoutSASL)
+		n, address := serve(t, master.Config{}, withoutSASL)
 		fill(t, address, "q", slices.Repeat([][]byte{text("work")}, 200)...)
 		p := open(t, address, "a")
 		p.declare(9)
@@ -361,7 +362,7 @@ func TestRetirementOfADetachedPrefetch(t *testing.T) {
 // The client has settled delivery 1 of the closed link. A later range spans it.
 func TestRetirementSpansAReleasedDelivery(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, withoutSASL)
+		_, address := serve(t, master.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.declare(9)
 		p.produce(5, "result")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -15,7 +15,7 @@ import (
 // of one connection must not wait for each other forever.
 func TestSessionsTakeTurnsForMemory(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{Limits: broker.Limits{Budget: budget.New(0)}}, withoutSASL)
+		_, address := serve(t, master.Config{Limits: master.Limits{Budget: budget.New(0)}}, withoutSASL)
 		body := wire.AppendMessage(nil, &wire.Message{Body: wire.Sequence{{bytes.Repeat([]byte("12345"), 1<<18)}}})
 		p := open(t, address, "producer")
 		p.produce(0, "a,b,c")
@@ -71,7 +71,7 @@ func TestDetachWhileWaitingForMemory(t *testing.T) { testWaitForMemory(t, 0, &wi
 
 func testWaitForMemory(t *testing.T, channel uint16, last wire.Composite) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{Limits: broker.Limits{Budget: budget.New(0)}}, withoutSASL)
+		_, address := serve(t, master.Config{Limits: master.Limits{Budget: budget.New(0)}}, withoutSASL)
 		p := open(t, address, "client")
 		for i, name := range []string{"a", "b", "small"} {
 			m := text(name)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -90,7 +90,7 @@ func TestTopicsOnce(t *testing.T) {
 	// Wait for the wildcard subscription before sending. If it opened while messages were arriving,
 	// it could overtake the bridge's other subscription.
 	near.await("a subscription to the pattern", func() bool {
-		return slices.ContainsFunc(near.Broker.Consumers(), func(c broker.ConsumerStats) bool { return c.Spec.Destination.String() == "topic://prices.>" })
+		return slices.ContainsFunc(near.Broker.Consumers(), func(c master.ConsumerStats) bool { return c.Spec.Destination.String() == "topic://prices.>" })
 	})
 	near.send(near.client(), "/topic/prices.eu", numbers(1, 50)...)
 	far.receive(one, numbers(1, 50)...)
@@ -301,9 +301,9 @@ func TestTwoDuplexConnectors(t *testing.T) {
 	topic := message.Destination{Kind: message.Topic, Name: "t"}
 	subscribed := func(times int) func() bool {
 		return func() bool {
-			all := slices.DeleteFunc(near.Broker.Consumers(), func(c broker.ConsumerStats) bool { return c.Spec.Destination != topic })
+			all := slices.DeleteFunc(near.Broker.Consumers(), func(c master.ConsumerStats) bool { return c.Spec.Destination != topic })
 			served := near.Broker.ConsumersOf(topic)
-			return len(all) == times && len(served) == 1 && slices.ContainsFunc(all, func(c broker.ConsumerStats) bool { return c.ID == served[0].ID })
+			return len(all) == times && len(served) == 1 && slices.ContainsFunc(all, func(c master.ConsumerStats) bool { return c.ID == served[0].ID })
 		}
 	}
 	near.await("a subscription of each connector", subscribed(2))
@@ -363,7 +363,7 @@ func TestTooLong(t *testing.T) {
 // A source without a scheduler accepts any schedule.
 func TestScheduleThatTheTargetRefuses(t *testing.T) {
 	t.Parallel()
-	near, far := startWith(t, broker.Config{Name: "near", NoScheduler: true}, 0), startWith(t, broker.Config{Name: "far", MaxRepeat: 10}, 0)
+	near, far := startWith(t, master.Config{Name: "near", NoScheduler: true}, 0), startWith(t, master.Config{Name: "far", MaxRepeat: 10}, 0)
 	near.connect(far)
 	here := near.client()
 	for _, h := range [][]string{{"AMQ_SCHEDULED_CRON", "daily"}, {"AMQ_SCHEDULED_DELAY", "1", "AMQ_SCHEDULED_REPEAT", "11"}} {
@@ -393,7 +393,7 @@ func TestHeaderTooLong(t *testing.T) {
 	near.send(here, "/queue/q", "2")
 	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/q"}), "1", "2")
 	near.await("the dead letter", func() bool {
-		return slices.ContainsFunc(near.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination == queue("ActiveMQ.DLQ") && d.Pending == 1 })
+		return slices.ContainsFunc(near.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Destination == queue("ActiveMQ.DLQ") && d.Pending == 1 })
 	})
 }
 

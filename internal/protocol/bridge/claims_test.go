@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -91,7 +91,7 @@ func TestClaimsFollowThePermissions(t *testing.T) {
 	t.Parallel()
 	near, far := start(t, "near"), new(guardedBroker)
 	far.guard.Store(guardFor([]string{"a.>", "secret.>"}))
-	far.testBroker = startWith(t, broker.Config{Name: "far", Access: far.guard.Load}, 0)
+	far.testBroker = startWith(t, master.Config{Name: "far", Access: far.guard.Load}, 0)
 	far.consume(far.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders"})
 	for _, name := range []string{"one", "two"} {
 		near.connect(far.testBroker, func(t *Terms) { t.Name, t.OnceQueues, t.RemoteUser, t.RemotePassword = name, true, "app", "app" })

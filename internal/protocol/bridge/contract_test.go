@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -55,7 +56,7 @@ func TestUsersWithTheSameMessageID(t *testing.T) {
 	}
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
 		{Kind: access.Queue, Pattern: ">", Read: []string{"net"}, Write: []string{"*"}, Admin: []string{"net"}}}}}
-	a, b, c := startWith(t, broker.Config{Name: "a", Access: func() *access.Guard { return g }}, 0), start(t, "b"), start(t, "c")
+	a, b, c := startWith(t, master.Config{Name: "a", Access: func() *access.Guard { return g }}, 0), start(t, "b"), start(t, "c")
 	ann, err := a.Broker.Connect(broker.ConnInfo{User: "ann", Password: "ann"}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -197,7 +198,7 @@ func TestEachConnectorUsesItsOwnLogin(t *testing.T) {
 		if c.token {
 			g.Login = tokenLogin{users}
 		}
-		l := link{start(t, "source"), startWith(t, broker.Config{Name: "target", Access: func() *access.Guard { return g }}, 0), c.fetched}
+		l := link{start(t, "source"), startWith(t, master.Config{Name: "target", Access: func() *access.Guard { return g }}, 0), c.fetched}
 		for i, name := range names {
 			l.up(func(t *Terms) {
 				t.Name, t.User, t.Password, t.RemoteUser, t.RemotePassword = name, name, name, name, name
@@ -227,9 +228,9 @@ func TestOrderAtAFullTarget(t *testing.T) {
 		for _, fetched := range []bool{false, true} {
 			t.Run(fmt.Sprint(spec.Destination, " fetched ", fetched), func(t *testing.T) {
 				t.Parallel()
-				cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: 200 * time.Millisecond}}, broker.DefaultPolicy()
+				cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 200 * time.Millisecond}}, master.DefaultPolicy()
 				p.QueueMessages = 10
-				cfg.Policies.Entries = []broker.Entry{{Pattern: "d", Policy: p}}
+				cfg.Policies.Entries = []master.Entry{{Pattern: "d", Policy: p}}
 				l := link{start(t, "source"), startWith(t, cfg, 0), fetched}
 				sub := l.target.consume(l.target.client(func(o *client.Options) { o.ClientID = "ann" }), spec)
 				if spec.Durable != "" {
@@ -251,9 +252,9 @@ func TestFullQueueDelaysNoOtherDestination(t *testing.T) {
 	for _, fetched := range []bool{false, true} {
 		t.Run(fmt.Sprint("fetched ", fetched), func(t *testing.T) {
 			t.Parallel()
-			cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: 2 * timeout}}, broker.DefaultPolicy()
+			cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 2 * timeout}}, master.DefaultPolicy()
 			p.QueueMessages = 10
-			cfg.Policies.Entries = []broker.Entry{{Pattern: "full", Policy: p}}
+			cfg.Policies.Entries = []master.Entry{{Pattern: "full", Policy: p}}
 			l := link{start(t, "source"), startWith(t, cfg, 0), fetched}
 			full := l.target.consume(l.target.client(), client.Spec{Destination: "/queue/full"})
 			others := map[string]*client.Subscription{
@@ -333,9 +334,9 @@ func (b *Bridge) lastFlow() *flow {
 // A non-durable subscription gets the retroactive buffer at each reconnect.
 func TestRetroactiveMessageOfANonDurableSubscriptionIsFlagged(t *testing.T) {
 	t.Parallel()
-	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
-	p.Recovery, p.RecoverySize = broker.RecoverCount, 2
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
+	p.Recovery, p.RecoverySize = master.RecoverCount, 2
+	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/t", Headers: headers("activemq.retroactive", "true")})
 	l.outage("t", []string{"earlier"})

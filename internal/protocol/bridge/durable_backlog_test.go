@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -186,9 +186,9 @@ func TestOwedMessagesKeepTheirOrderInAReplacement(t *testing.T) {
 // The whole backlog is in flight, so the source reports an empty subscription.
 func TestReplacementWaitsForAFullTarget(t *testing.T) {
 	t.Parallel()
-	cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: 5 * probeInterval}}, broker.DefaultPolicy()
+	cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 5 * probeInterval}}, master.DefaultPolicy()
 	p.QueueMessages = 10
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
 	l := link{start(t, "source"), startWith(t, cfg, 0), false}
 	sub := l.target.resume("ann", "t")
 	l.up()
@@ -204,15 +204,15 @@ func TestReplacementWaitsForAFullTarget(t *testing.T) {
 // After an outage, each broker of a mesh has a full subscription for every other one, which the arriving messages match too.
 func TestFullSubscriptionsInAllDirections(t *testing.T) {
 	t.Parallel()
-	for name, overflow := range map[string]broker.Overflow{"block": broker.DefaultPolicy().Overflow, "drop": broker.OverflowDropOldest} {
+	for name, overflow := range map[string]master.Overflow{"block": master.DefaultPolicy().Overflow, "drop": master.OverflowDropOldest} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := broker.DefaultPolicy()
+			p := master.DefaultPolicy()
 			p.QueueMessages, p.Overflow = 3, overflow
 			var all []*testBroker
 			for _, name := range []string{"east_inbound", "east", "west"} {
-				cfg := broker.Config{Name: name, Limits: broker.Limits{SendTimeout: probeInterval}}
-				cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+				cfg := master.Config{Name: name, Limits: master.Limits{SendTimeout: probeInterval}}
+				cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
 				all = append(all, startWith(t, cfg, 0))
 			}
 			connect := func() {
@@ -223,7 +223,7 @@ func TestFullSubscriptionsInAllDirections(t *testing.T) {
 			connect()
 			for _, b := range all {
 				b.await("two open subscriptions", func() bool {
-					return len(slices.DeleteFunc(b.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Durable == nil || d.Consumers == 0 })) == 2
+					return len(slices.DeleteFunc(b.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Durable == nil || d.Consumers == 0 })) == 2
 				})
 			}
 			for _, b := range all {
@@ -245,7 +245,7 @@ func TestFullSubscriptionsInAllDirections(t *testing.T) {
 // The source has no room for a second subscription, so the old one serves bob after its own subscriber has left.
 func TestReplacementWaitsForEveryRefusedSubscription(t *testing.T) {
 	t.Parallel()
-	l := link{startWith(t, broker.Config{Name: "source", Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "target"), false}
+	l := link{startWith(t, master.Config{Name: "source", Limits: master.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "target"), false}
 	l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
 	l.up()
 	l.source.awaitBridgeTopics("t.>")
@@ -292,9 +292,9 @@ func TestScopeSurvivesASourceWithoutCluster(t *testing.T) {
 // Each new subscription gets the retroactive buffer again, and the target may have forgotten the first copies.
 func TestRetroactiveMessageOfANewSubscriptionIsFlagged(t *testing.T) {
 	t.Parallel()
-	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
-	p.AlwaysRetroactive, p.Recovery, p.RecoverySize = true, broker.RecoverCount, 2
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
+	p.AlwaysRetroactive, p.Recovery, p.RecoverySize = true, master.RecoverCount, 2
+	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	sub := l.target.resume("ann", "t")
 	l.outage("t", []string{"earlier"})
@@ -312,9 +312,9 @@ func TestOwedMessageOfAnUndoneChange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachDirection(t, func(t *testing.T, l link) {
-				cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: probeInterval}}, broker.DefaultPolicy()
+				cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: probeInterval}}, master.DefaultPolicy()
 				p.QueueMessages = 1
-				cfg.Policies.Entries = []broker.Entry{{Pattern: "t.>", Policy: p}}
+				cfg.Policies.Entries = []master.Entry{{Pattern: "t.>", Policy: p}}
 				l.target = startWith(t, cfg, 0)
 				wide := func(t *Terms) { twoHops(t); t.Excluded, t.Prefetch = topics("t.never"), 1 }
 				first, sub := start(t, "first"), l.target.resume("ann", "t.>")
@@ -405,8 +405,8 @@ func TestUnrecordedOmissionsAreLogged(t *testing.T) {
 // A routed message keeps its topic after the rule is removed.
 func TestOwedMessageOfARemovedRoute(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		to := []broker.Forward{{Destination: topics("t.a")[0]}}
-		l.source = startWith(t, broker.Config{Name: "source", Virtual: broker.Virtual{Composites: []broker.Composite{
+		to := []master.Forward{{Destination: topics("t.a")[0]}}
+		l.source = startWith(t, master.Config{Name: "source", Virtual: master.Virtual{Composites: []master.Composite{
 			{Destination: topics("x")[0], Forward: to}, {Destination: queue("q"), Forward: to}}}}, 0)
 		sub := l.target.resume("ann", "t.>")
 		l.up()
@@ -414,7 +414,7 @@ func TestOwedMessageOfARemovedRoute(t *testing.T) {
 		l.down()
 		l.source.send(l.source.client(), "/queue/q", "q")
 		l.source.sendNames("x", "t.b")
-		if err := l.source.Broker.Reload(broker.Rules{}); err != nil {
+		if err := l.source.Broker.Reload(master.Rules{}); err != nil {
 			t.Fatal(err)
 		}
 		l.up()
@@ -424,9 +424,9 @@ func TestOwedMessageOfARemovedRoute(t *testing.T) {
 
 func TestOversizedRetroactiveBufferBlocksNoBridge(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
-		p.AlwaysRetroactive, p.Recovery, p.RecoverySize, p.QueueMessages = true, broker.RecoverCount, 3, 2
-		cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+		cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
+		p.AlwaysRetroactive, p.Recovery, p.RecoverySize, p.QueueMessages = true, master.RecoverCount, 3, 2
+		cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
 		l.source = startWith(t, cfg, 0)
 		sub := l.target.resume("ann", "t")
 		l.outage("t", numbers(1, 3))

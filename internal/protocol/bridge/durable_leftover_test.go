@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -96,7 +96,7 @@ func TestLeftoverServesAnOfflineSubscriberWithDynamicOnly(t *testing.T) {
 
 func TestLeftoverStaysUntilItIsReplaced(t *testing.T) {
 	t.Parallel()
-	a, b := startWith(t, broker.Config{Name: "a", Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "b")
+	a, b := startWith(t, master.Config{Name: "a", Limits: master.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "b")
 	sub, here := b.resume("s", "t"), a.client()
 	a.network.Update([]Connector{connector(b)})
 	a.awaitBridgeTopics("t")
@@ -150,14 +150,14 @@ func TestSubscriptionOfAReplacedDuplexConnectorIsReported(t *testing.T) {
 
 // A message that waits for a redelivery or for space cannot be pulled, but its subscription is not empty.
 func TestExcludedBacklogIsDeadLetteredBeforeTheDeletion(t *testing.T) {
-	limited := broker.DefaultPolicy()
+	limited := master.DefaultPolicy()
 	limited.QueueMessages = 1
-	for name, policies := range map[string]broker.Policies{
-		"redelivery delay":       {DefaultRedelivery: &broker.Redelivery{Max: 1, Delay: time.Hour}},
-		"full dead letter queue": {Entries: []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: limited}}},
+	for name, policies := range map[string]master.Policies{
+		"redelivery delay":       {DefaultRedelivery: &master.Redelivery{Max: 1, Delay: time.Hour}},
+		"full dead letter queue": {Entries: []master.Entry{{Pattern: "ActiveMQ.DLQ", Policy: limited}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, b := startWith(t, broker.Config{Name: "a", Policies: policies}, 0), start(t, "b")
+			a, b := startWith(t, master.Config{Name: "a", Policies: policies}, 0), start(t, "b")
 			b.resume("s", "t")
 			a.network.Update([]Connector{connector(b)})
 			a.awaitBridgeTopics("t")
@@ -178,7 +178,7 @@ func TestExcludedBacklogIsDeadLetteredBeforeTheDeletion(t *testing.T) {
 func TestPreparedSendSurvivesAReplacedSubscription(t *testing.T) {
 	for name, keep := range map[string]time.Duration{"bin": time.Hour, "no bin": 0} {
 		t.Run(name, func(t *testing.T) {
-			cfg := broker.Config{Name: "a"}
+			cfg := master.Config{Name: "a"}
 			cfg.Bin.Keep = keep
 			a, b := startWith(t, cfg, 0), start(t, "b")
 			sub := b.resume("s", "news.x")
@@ -226,9 +226,9 @@ func TestPreparedSendSurvivesAReplacedSubscription(t *testing.T) {
 func TestBacklogSurvivesADispatchDelay(t *testing.T) {
 	for _, change := range []string{"renamed connector", "wider subscriber"} {
 		t.Run(change, func(t *testing.T) {
-			p := broker.DefaultPolicy()
+			p := master.DefaultPolicy()
 			p.ConsumersBeforeDispatch, p.TimeBeforeDispatch = 2, 2*time.Second
-			a, b := startWith(t, broker.Config{Name: "a", Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}, 0), start(t, "b")
+			a, b := startWith(t, master.Config{Name: "a", Policies: master.Policies{Default: &master.Entry{Policy: p}}}, 0), start(t, "b")
 			sub := b.resume("s", "news.x")
 			a.network.Update([]Connector{connector(b)})
 			a.awaitBridgeTopics("news.x")

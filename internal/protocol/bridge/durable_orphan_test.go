@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -64,9 +64,9 @@ func TestOrphansBehindAWitness(t *testing.T) {
 // vanishInFlight makes a message wait for space at the target while its subscriber vanishes. The target will store it
 // for a bridge back to the source. If overlapping is set, a wider non-durable subscription forwards the message first.
 func (l *link) vanishInFlight(overlapping bool) {
-	cfg, p := broker.Config{Name: "target"}, broker.DefaultPolicy()
+	cfg, p := master.Config{Name: "target"}, master.DefaultPolicy()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
 	l.target = startWith(l.source.t, cfg, 0)
 	l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName})
 	l.target.sendNames("t")
@@ -182,7 +182,7 @@ func TestOrphansOfARenamedForcedConnector(t *testing.T) {
 
 func TestRefusedWitnessIsReported(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		l.source = startWith(t, broker.Config{Name: "source", Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0)
+		l.source = startWith(t, master.Config{Name: "source", Limits: master.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0)
 		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
 		l.up()
 		l.source.awaitBridgeTopics("t")
@@ -321,7 +321,7 @@ func TestListsOmitABackfill(t *testing.T) {
 	}()
 	target.await("the request", func() bool { return target.Held() > 0 })
 	target.CommitHeld(1)
-	target.await("the backfill", func() bool { return len(target.Broker.Find((*broker.Found).Durable)) > 0 })
+	target.await("the backfill", func() bool { return len(target.Broker.Find((*master.Found).Durable)) > 0 })
 	expect(0)
 	target.Hold(false, false)
 	<-subscribed

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -109,7 +110,7 @@ func (s *testBroker) resume(id, topic string) *client.Subscription {
 func (s *testBroker) awaitPending(id string, n uint64) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("%d messages for %s at %s", n, id, s.name), func() bool {
-		return slices.ContainsFunc(s.Broker.Destinations(), func(d broker.DestinationStats) bool {
+		return slices.ContainsFunc(s.Broker.Destinations(), func(d master.DestinationStats) bool {
 			return d.Durable != nil && d.Durable.Client == id && d.Pending == n
 		})
 	})
@@ -169,7 +170,7 @@ func TestBacklogOverThreeHops(t *testing.T) {
 		second.down()
 		first.outage("t", numbers(1, 5), far)
 		second.source.await("the backlog", func() bool {
-			return slices.ContainsFunc(second.source.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Durable != nil && d.Pending == 5 })
+			return slices.ContainsFunc(second.source.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Durable != nil && d.Pending == 5 })
 		})
 		second.up(far)
 		third.target.awaitPending("ann", 5)
@@ -446,8 +447,8 @@ func TestSkippedMessagesAreCounted(t *testing.T) {
 	near.send(near.client(), "/topic/t.a", numbers(1, 3)...)
 	far.send(far.client(), "/topic/t.local", numbers(1, 3)...)
 	far.await("three skipped messages", func() bool {
-		return slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool {
-			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3
+		return slices.ContainsFunc(far.Broker.Destinations(), func(d master.DestinationStats) bool {
+			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(master.ReasonSkipped) == 3
 		})
 	})
 	near.await("three forwarded messages", func() bool { return near.network.Bridges()[0].Forwarded == 3 })
@@ -476,7 +477,7 @@ func TestBacklogThroughFailovers(t *testing.T) {
 
 func TestSubscriptionFromTheBinIsAnnounced(t *testing.T) {
 	t.Parallel()
-	l := link{source: start(t, "source"), target: startWith(t, broker.Config{Name: "target", Bin: broker.Bin{Keep: time.Hour, Bytes: 1 << 30}}, 0)}
+	l := link{source: start(t, "source"), target: startWith(t, master.Config{Name: "target", Bin: master.Bin{Keep: time.Hour, Bytes: 1 << 30}}, 0)}
 	l.target.subscribe("ann", "t", wire.ConsumerInfo{})
 	l.up()
 	l.source.awaitBridgeTopics("t")

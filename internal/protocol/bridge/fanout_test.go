@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -15,14 +15,14 @@ import (
 // routed to, not to the destination that the producer named.
 func TestFanOutToWildcardSubscription(t *testing.T) {
 	t.Parallel()
-	to := func(name, selector string) broker.Forward {
-		return broker.Forward{Destination: topics(name)[0], Selector: selector}
+	to := func(name, selector string) master.Forward {
+		return master.Forward{Destination: topics(name)[0], Selector: selector}
 	}
-	near, far := startWith(t, broker.Config{Name: "near", Virtual: broker.Virtual{
-		Mirror: &broker.Mirror{Prefix: "w.mirror.", Stage: -1},
-		Composites: []broker.Composite{
-			{Destination: queue("in"), ForwardOnly: true, Forward: []broker.Forward{to("w.a", ""), to("w.b", "x = 1")}},
-			{Destination: topics("w.all")[0], Forward: []broker.Forward{to("w.b", "")}},
+	near, far := startWith(t, master.Config{Name: "near", Virtual: master.Virtual{
+		Mirror: &master.Mirror{Prefix: "w.mirror.", Stage: -1},
+		Composites: []master.Composite{
+			{Destination: queue("in"), ForwardOnly: true, Forward: []master.Forward{to("w.a", ""), to("w.b", "x = 1")}},
+			{Destination: topics("w.all")[0], Forward: []master.Forward{to("w.b", "")}},
 		},
 	}}, 0), start(t, "far")
 	near.subscribe("local", "w.>", wire.ConsumerInfo{})
@@ -42,7 +42,7 @@ func TestFanOutToWildcardSubscription(t *testing.T) {
 		}
 	}
 	far.receive(far.resume("b", "w.b"), "/topic/w.all", "/topic/w.a,/topic/w.b,/queue/side")
-	if slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Kind == message.Queue }) {
+	if slices.ContainsFunc(far.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Destination.Kind == message.Queue }) {
 		t.Error("a message reached a queue of the other broker")
 	}
 }
@@ -50,11 +50,11 @@ func TestFanOutToWildcardSubscription(t *testing.T) {
 // The copies for two topics share one key. Both arrive after the next broker has merged them.
 func TestMergedTopicsAreForwarded(t *testing.T) {
 	t.Parallel()
-	merge := func(name string) broker.Composite {
-		return broker.Composite{Destination: topics(name)[0], ForwardOnly: true, Forward: []broker.Forward{{Destination: queue("q")}}}
+	merge := func(name string) master.Composite {
+		return master.Composite{Destination: topics(name)[0], ForwardOnly: true, Forward: []master.Forward{{Destination: queue("q")}}}
 	}
 	a, c := start(t, "a"), start(t, "c")
-	b := startWith(t, broker.Config{Name: "b", Virtual: broker.Virtual{Composites: []broker.Composite{merge("x"), merge("y")}}}, 0)
+	b := startWith(t, master.Config{Name: "b", Virtual: master.Virtual{Composites: []master.Composite{merge("x"), merge("y")}}}, 0)
 	a.connect(b, func(t *Terms) { t.Static = topics("x", "y") })
 	a.awaitConsumers("topic://x", 1)
 	a.awaitConsumers("topic://y", 1)
@@ -76,8 +76,8 @@ func TestMovedCopiesOfTwoBrokersAreForwarded(t *testing.T) {
 		central := start(t, "central")
 		sub := central.consume(central.client(), client.Spec{Destination: "/queue/failed"})
 		for _, name := range []string{"east", "west"} {
-			rule := broker.Composite{Destination: sent, Forward: []broker.Forward{{Destination: queue("q")}}}
-			s := startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}, 0)
+			rule := master.Composite{Destination: sent, Forward: []master.Forward{{Destination: queue("q")}}}
+			s := startWith(t, master.Config{Name: name, Virtual: master.Virtual{Composites: []master.Composite{rule}}}, 0)
 			m := &message.Message{ID: "ID:app:1:1:1:1", Destination: sent, Persistent: true, Format: message.Text, Body: []byte("m")}
 			if _, err := s.Broker.Post(s.ctx(), m.With(message.BrokerPath, "[hub]")); err != nil {
 				t.Fatal(err)
@@ -109,7 +109,7 @@ func TestSendToWildcardIsForwardedOnce(t *testing.T) {
 	near.post(topics("w.a")[0], "", "a")
 	far.receive(a, "all", "all", "a")
 	near.await("all acknowledgements", func() bool {
-		return !slices.ContainsFunc(near.Broker.Destinations(), func(d broker.DestinationStats) bool { return broker.Match("w.>", d.Destination.Name) && d.InFlight > 0 })
+		return !slices.ContainsFunc(near.Broker.Destinations(), func(d master.DestinationStats) bool { return master.Match("w.>", d.Destination.Name) && d.InFlight > 0 })
 	})
 	if n := near.network.Bridges()[0].Forwarded; n != 4 {
 		t.Errorf("forwarded %d messages, want 4", n)
@@ -119,8 +119,8 @@ func TestSendToWildcardIsForwardedOnce(t *testing.T) {
 // A target may accept a topic and refuse a wildcard, because of its permissions or rules.
 func TestRefusedWildcardDoesNotBlockItsTopics(t *testing.T) {
 	t.Parallel()
-	invalid := broker.Composite{Destination: topics("w.b")[0], Forward: []broker.Forward{{Destination: queue(",")}}}
-	near, far := start(t, "near"), startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{Composites: []broker.Composite{invalid}}}, 0)
+	invalid := master.Composite{Destination: topics("w.b")[0], Forward: []master.Forward{{Destination: queue(",")}}}
+	near, far := start(t, "near"), startWith(t, master.Config{Name: "far", Virtual: master.Virtual{Composites: []master.Composite{invalid}}}, 0)
 	far.subscribe("a", "w.a", wire.ConsumerInfo{})
 	near.connect(far)
 	near.awaitBridgeTopics("w.a")
@@ -202,7 +202,7 @@ func TestRestrict(t *testing.T) {
 // The demand for one queue also fetches the wildcard queues that stand for it.
 func TestRefusedWildcardDoesNotBlockItsQueues(t *testing.T) {
 	t.Parallel()
-	near, far := start(t, "near"), startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{Mirror: &broker.Mirror{Postfix: "-audit"}}}, 0)
+	near, far := start(t, "near"), startWith(t, master.Config{Name: "far", Virtual: master.Virtual{Mirror: &master.Mirror{Postfix: "-audit"}}}, 0)
 	c := near.client()
 	near.send(c, "/queue/w.*", "refused")
 	near.connect(far)
@@ -214,7 +214,7 @@ func TestRefusedWildcardDoesNotBlockItsQueues(t *testing.T) {
 
 func TestBridgeSetsNoOriginalDestination(t *testing.T) {
 	t.Parallel()
-	near, far := startWith(t, broker.Config{Name: "near", Virtual: broker.Virtual{Topics: []broker.VirtualTopic{{Name: "v", Prefix: "C.*."}}}}, 0), start(t, "far")
+	near, far := startWith(t, master.Config{Name: "near", Virtual: master.Virtual{Topics: []master.VirtualTopic{{Name: "v", Prefix: "C.*."}}}}, 0), start(t, "far")
 	near.connect(far)
 	a, b := far.consume(far.client(), client.Spec{Destination: "/queue/C.A.v"}), far.consume(far.client(), client.Spec{Destination: "/queue/C.B.v"})
 	near.awaitConsumers("queue://C.A.v", 1)
@@ -249,7 +249,7 @@ func TestWildcardNeedsTwoConnectors(t *testing.T) {
 	for i, name := range []string{"shop.us", "shop.eu"} {
 		source.connect(target, func(t *Terms) { t.Name, t.Excluded = name, topics(name) })
 		source.await("the subscription", func() bool {
-			return len(slices.DeleteFunc(source.Broker.Connections(), func(c broker.ConnStats) bool { return c.Via == "" || c.Subscriptions == 0 })) == i+1
+			return len(slices.DeleteFunc(source.Broker.Connections(), func(c master.ConnStats) bool { return c.Via == "" || c.Subscriptions == 0 })) == i+1
 		})
 	}
 	for _, name := range []string{"eu", "us", "other"} {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -21,13 +21,13 @@ import (
 // A pair is two brokers connected by in-memory flows, so that tests can use virtual time.
 type pair struct {
 	t         *testing.T
-	near, far *broker.Broker
+	near, far *master.Broker
 	network   *Network
 	demoted   atomic.Bool // near has lost its lease and sends no responses
 }
 
 func newPair(t *testing.T) *pair {
-	p := &pair{t: t, near: solo.Start(t, broker.Config{Name: "near"}).Broker, far: solo.Start(t, broker.Config{Name: "far"}).Broker}
+	p := &pair{t: t, near: solo.Start(t, master.Config{Name: "near"}).Broker, far: solo.Start(t, master.Config{Name: "far"}).Broker}
 	p.network = New(Near{Name: "near", Logger: slog.New(slog.DiscardHandler), Durable: func() []Durable { return nil }})
 	return p
 }
@@ -42,7 +42,7 @@ func (p *pair) flow(terms *Terms, wrap func(net.Conn) net.Conn) *flow {
 	return f
 }
 
-func (p *pair) open(b *broker.Broker, wrap func(net.Conn) net.Conn, o openwire.Options, handle func(wire.Data)) *peer.Peer {
+func (p *pair) open(b *master.Broker, wrap func(net.Conn) net.Conn, o openwire.Options, handle func(wire.Data)) *peer.Peer {
 	p.t.Helper()
 	ours, theirs := net.Pipe()
 	o.Inactivity = -1
@@ -208,7 +208,7 @@ func TestStaticBacklogWaitsWithoutAList(t *testing.T) {
 				t.Errorf("%d open subscriptions after %d waits", got, waits)
 			}
 			f.mu.Unlock()
-			if !slices.ContainsFunc(p.far.Destinations(), func(d broker.DestinationStats) bool { return d.Durable != nil }) {
+			if !slices.ContainsFunc(p.far.Destinations(), func(d master.DestinationStats) bool { return d.Durable != nil }) {
 				t.Errorf("the source stores no subscription after %d waits", waits)
 			}
 			time.Sleep(consumerWait)

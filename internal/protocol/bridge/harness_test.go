@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
@@ -48,10 +48,10 @@ func start(t *testing.T, name string) *testBroker { return startSmall(t, name, 0
 // selects the default.
 func startSmall(t *testing.T, name string, frame, body int) *testBroker {
 	t.Helper()
-	return startWith(t, broker.Config{Name: name, Limits: broker.Limits{MessageSize: body}}, frame)
+	return startWith(t, master.Config{Name: name, Limits: master.Limits{MessageSize: body}}, frame)
 }
 
-func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
+func startWith(t *testing.T, cfg master.Config, frame int) *testBroker {
 	t.Helper()
 	name := cfg.Name
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}

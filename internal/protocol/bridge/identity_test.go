@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -35,7 +35,7 @@ func (s *testBroker) post(to message.Destination, chosen, text string) string {
 
 func (s *testBroker) copyAll(from, to string) {
 	s.t.Helper()
-	if n, err := s.Broker.Copy(s.ctx(), from, broker.Selection{}, queue(to)); n != 1 || err != nil {
+	if n, err := s.Broker.Copy(s.ctx(), from, master.Selection{}, queue(to)); n != 1 || err != nil {
 		s.t.Fatalf("copied %d, %v", n, err)
 	}
 }
@@ -104,9 +104,9 @@ func TestIDsAtActiveMQ(t *testing.T) {
 	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	far.asActiveMQ()
 	near.connect(far, duplex, func(t *Terms) { t.Static = []message.Destination{queue("static")} })
-	stored := func(name string, n int) (all []broker.Seen) {
+	stored := func(name string, n int) (all []master.Seen) {
 		far.await("messages in "+name, func() bool {
-			page, _ := far.Broker.Browse(far.ctx(), name, broker.Question{}) // the queue may not exist yet
+			page, _ := far.Broker.Browse(far.ctx(), name, master.Question{}) // the queue may not exist yet
 			all = page.Messages
 			return len(all) == n
 		})
@@ -122,7 +122,7 @@ func TestIDsAtActiveMQ(t *testing.T) {
 		}
 	}
 
-	if !slices.ContainsFunc(far.Broker.Connections(), func(c broker.ConnStats) bool {
+	if !slices.ContainsFunc(far.Broker.Connections(), func(c master.ConnStats) bool {
 		return strings.HasSuffix(c.ClientID, "_copies") && c.Via == "" && c.Enqueued == 2
 	}) {
 		t.Errorf("the copies did not use a client connection: %+v", far.Broker.Connections())

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -32,7 +32,7 @@ func (c *stallingConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-func pending(b *broker.Broker) (n int) {
+func pending(b *master.Broker) (n int) {
 	for _, d := range b.Destinations() {
 		if d.Destination == queue("q") {
 			n += int(d.Enqueued - d.Dequeued)

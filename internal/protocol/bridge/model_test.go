@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/memnet"
@@ -62,7 +63,7 @@ type model struct {
 	virtual    string   // the pattern of a composite topic at the target
 	linked     bool
 	restricted bool // the permissions can change
-	sender     *broker.Conn
+	sender     broker.Conn
 	sent       []string // the topic of each message
 	readers    []*reader
 	dead       *reader
@@ -76,7 +77,7 @@ type reader struct {
 	at       *testBroker
 	patterns []string
 	spec     broker.Spec
-	conn     *broker.Conn    // nil while offline
+	conn     broker.Conn     // nil while offline
 	served   map[string]bool // the topics whose new messages it is owed
 	owed     []int
 	cutOff   []string     // the topics whose backlog may be dead-lettered
@@ -112,9 +113,9 @@ func newModel(t *testing.T, n uint64) *model {
 	if m.virtual = m.patterns(1, 1)[0]; m.oneIn(3) {
 		m.limit = 1 + m.rand.IntN(5)
 	}
-	m.from = m.start(broker.Config{Name: "source", Limits: broker.Limits{Quotas: &limits.Quotas{UserSubscriptions: limits.PerUser{Default: m.limit}}}})
-	m.to = m.start(broker.Config{Name: "target", Virtual: broker.Virtual{ConsumerDemand: true,
-		Composites: []broker.Composite{{Destination: topics(m.virtual)[0], Forward: []broker.Forward{{Destination: queue("q")}}}}}})
+	m.from = m.start(master.Config{Name: "source", Limits: master.Limits{Quotas: &limits.Quotas{UserSubscriptions: limits.PerUser{Default: m.limit}}}})
+	m.to = m.start(master.Config{Name: "target", Virtual: master.Virtual{ConsumerDemand: true,
+		Composites: []master.Composite{{Destination: topics(m.virtual)[0], Forward: []master.Forward{{Destination: queue("q")}}}}}})
 	m.link = link{m.from.testBroker, m.to.testBroker, m.oneIn(2)}
 	m.terms = *connector(m.target, asNet).Terms
 	c := &m.terms
@@ -123,7 +124,7 @@ func newModel(t *testing.T, n uint64) *model {
 	c.MessageTTL = c.ConsumerTTL
 	t.Logf("fetched=%v dynamicOnly=%v virtual=%v staticBridge=%v TTL=%d limit=%d", m.fetched, c.DynamicOnly, c.VirtualDemand, c.StaticOnly, c.ConsumerTTL, m.limit)
 	if m.last = m.target; c.ConsumerTTL > 1 && m.oneIn(2) {
-		m.last = m.start(broker.Config{Name: "third"}).testBroker
+		m.last = m.start(master.Config{Name: "third"}).testBroker
 		m.bridge(m.last, m.target, connector(m.target, asNet, twoHops, duplex, func(t *Terms) { t.Name = "onward" }).Terms)
 	}
 	if m.restricted = m.oneIn(2); m.restricted && m.oneIn(2) {
@@ -136,7 +137,7 @@ func newModel(t *testing.T, n uint64) *model {
 	return m
 }
 
-func (m *model) start(cfg broker.Config) *guardedBroker {
+func (m *model) start(cfg master.Config) *guardedBroker {
 	g := new(guardedBroker)
 	g.guard.Store(guardFor(m.granted))
 	cfg.Access = g.guard.Load

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -61,7 +61,7 @@ func forEachGuarded(t *testing.T, name, permitted string, test func(t *testing.T
 			begin := func(name, pattern string) *guardedBroker {
 				g := new(guardedBroker)
 				g.guard.Store(guardFor([]string{pattern, allAdvisories}))
-				g.testBroker = startWith(t, broker.Config{Name: name, Access: g.guard.Load}, 0)
+				g.testBroker = startWith(t, master.Config{Name: name, Access: g.guard.Load}, 0)
 				return g
 			}
 			from, to := begin("source", permitted), begin("target", ">")
@@ -402,13 +402,13 @@ func TestWildcardFetchesPermittedQueues(t *testing.T) {
 // The same holds for the virtual destinations that feed those queues.
 func TestWildcardFetchesPermittedVirtualDestinations(t *testing.T) {
 	t.Parallel()
-	virtual := broker.Virtual{ConsumerDemand: true}
+	virtual := master.Virtual{ConsumerDemand: true}
 	for _, name := range []string{"a", "b"} {
-		virtual.Composites = append(virtual.Composites, broker.Composite{Destination: queue("to-" + name), Forward: []broker.Forward{{Destination: queue(name + ".orders")}}, ForwardOnly: true})
+		virtual.Composites = append(virtual.Composites, master.Composite{Destination: queue("to-" + name), Forward: []master.Forward{{Destination: queue(name + ".orders")}}, ForwardOnly: true})
 	}
 	near, far := start(t, "near"), new(guardedBroker)
 	far.guard.Store(guardFor([]string{"a.>"}))
-	far.testBroker = startWith(t, broker.Config{Name: "far", Access: far.guard.Load, Virtual: virtual}, 0)
+	far.testBroker = startWith(t, master.Config{Name: "far", Access: far.guard.Load, Virtual: virtual}, 0)
 	here := near.client()
 	near.send(here, "/queue/to-b", "b")
 	near.send(here, "/queue/to-a", "a")
@@ -441,8 +441,8 @@ func TestExclusiveWildcard(t *testing.T) {
 func TestReaderOfACompositeSuppressesNoMessage(t *testing.T) {
 	t.Parallel()
 	guard := guardFor([]string{">"})
-	source, target := start(t, "source"), startWith(t, broker.Config{Name: "target", Access: func() *access.Guard { return guard },
-		Virtual: broker.Virtual{Composites: []broker.Composite{{Destination: queue("hr.in"), Forward: []broker.Forward{{Destination: queue("secret")}}, ForwardOnly: true}}}}, 0)
+	source, target := start(t, "source"), startWith(t, master.Config{Name: "target", Access: func() *access.Guard { return guard },
+		Virtual: master.Virtual{Composites: []master.Composite{{Destination: queue("hr.in"), Forward: []master.Forward{{Destination: queue("secret")}}, ForwardOnly: true}}}}, 0)
 	sub := target.consume(target.app(""), client.Spec{Destination: "/queue/secret"})
 	victim, err := source.loginAsHR(wire.ConnectionInfo{}, nil)
 	if err != nil {
@@ -485,7 +485,7 @@ func TestBacklogIsHiddenAtTheLogin(t *testing.T) {
 	t.Parallel()
 	from := new(guardedBroker)
 	from.guard.Store(guardFor([]string{">"}))
-	from.testBroker = startWith(t, broker.Config{Name: "source", Access: from.guard.Load}, 0)
+	from.testBroker = startWith(t, master.Config{Name: "source", Access: from.guard.Load}, 0)
 	l := link{from.testBroker, start(t, "target"), true}
 	l.target.subscribe("ann", "shop.news", wire.ConsumerInfo{})
 	l.up(asNet)
@@ -590,7 +590,7 @@ func TestListedSubscriberReadsOnlyTopics(t *testing.T) {
 // ActiveMQ would execute the request, and a Quorate target would refuse the list for ever.
 func TestRequestInAListIsNotForwarded(t *testing.T) {
 	t.Parallel()
-	near, far := startWith(t, broker.Config{Name: "near", NoScheduler: true}, 0), start(t, "far")
+	near, far := startWith(t, master.Config{Name: "near", NoScheduler: true}, 0), start(t, "far")
 	sub := far.consume(far.app("wide"), client.Spec{Destination: "/topic/>", Durable: "d"})
 	near.connect(far)
 	near.awaitBridgeTopics(">")
@@ -606,8 +606,8 @@ func TestRequestInAListIsNotForwarded(t *testing.T) {
 // The permission for t.in.* allows the topic "t.in.> ", but not the wildcard t.in.>.
 func TestListedTopicWithTrailingSpace(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		l.source = startWith(t, broker.Config{Name: "source", Virtual: broker.Virtual{Composites: []broker.Composite{
-			{Destination: topics("t.in.*")[0], Forward: []broker.Forward{{Destination: topics("t.audit")[0]}}}}}}, 0)
+		l.source = startWith(t, master.Config{Name: "source", Virtual: master.Virtual{Composites: []master.Composite{
+			{Destination: topics("t.in.*")[0], Forward: []master.Forward{{Destination: topics("t.audit")[0]}}}}}}, 0)
 		l.target.resume("ann", "t.>")
 		l.up()
 		l.source.awaitBridgeTopics("t.>")
@@ -615,7 +615,7 @@ func TestListedTopicWithTrailingSpace(t *testing.T) {
 		l.source.post(topics("t.in.> ")[0], "", "m")
 		l.source.post(topics("t.in.a.secret")[0], "", "end")
 		l.target.receive(secret, "end")
-		if !slices.ContainsFunc(l.target.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Name == "t.in.>%20" }) {
+		if !slices.ContainsFunc(l.target.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Destination.Name == "t.in.>%20" }) {
 			t.Fatal("the target lacks the escaped topic")
 		}
 		l.source.expectDeadLetters(Durable{}, "m")

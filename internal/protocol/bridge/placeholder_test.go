@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -83,10 +83,10 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 	for _, allExclusive := range []bool{false, true} {
 		t.Run(fmt.Sprint("all exclusive ", allExclusive), func(t *testing.T) {
 			t.Parallel()
-			p := broker.DefaultPolicy()
+			p := master.DefaultPolicy()
 			p.AllExclusive, p.Replay, p.UseConsumerPriority = allExclusive, true, false
 			node := func(name string) *testBroker {
-				return startWith(t, broker.Config{Name: name, Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "q", Policy: p}}}}, 0)
+				return startWith(t, master.Config{Name: name, Policies: master.Policies{Entries: []master.Entry{{Pattern: "q", Policy: p}}}}, 0)
 			}
 			a, b, c := node("a"), node("b"), node("c")
 			remote := c.consume(c.client(), client.Spec{Destination: "/queue/q", Headers: headers("activemq.exclusive", "true")})
@@ -115,7 +115,7 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 			}
 			f.update(d, func() { d.paused = false })
 			a.await("the end of the placeholder", func() bool {
-				return !slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(o broker.ConsumerStats) bool { return o.Spec.Pull })
+				return !slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(o master.ConsumerStats) bool { return o.Spec.Pull })
 			})
 			a.send(a.client(), "/queue/q", numbers(1, 20)...)
 			c.receive(remote, numbers(1, 20)...)
@@ -126,12 +126,12 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 func TestPausedDurableSubscriptionKeepsVirtualDemand(t *testing.T) {
 	t.Parallel()
 	a, c := start(t, "a"), start(t, "c")
-	b := startWith(t, broker.Config{Name: "b", Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
-		{Destination: topics("news")[0], Forward: []broker.Forward{{Destination: topics("t")[0]}}, ForwardOnly: true},
+	b := startWith(t, master.Config{Name: "b", Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
+		{Destination: topics("news")[0], Forward: []master.Forward{{Destination: topics("t")[0]}}, ForwardOnly: true},
 	}}}, 0)
 	placeholders := func(n int) func() bool {
 		return func() bool {
-			return n == len(slices.DeleteFunc(b.Broker.ConsumersOf(topics("t")[0]), func(o broker.ConsumerStats) bool { return !o.Spec.Pull }))
+			return n == len(slices.DeleteFunc(b.Broker.ConsumersOf(topics("t")[0]), func(o master.ConsumerStats) bool { return !o.Spec.Pull }))
 		}
 	}
 	sub := c.resume("ann", "t")
@@ -151,8 +151,8 @@ func TestPausedDurableSubscriptionKeepsVirtualDemand(t *testing.T) {
 func TestPlaceholderKeepsDemandThroughCompositeQueue(t *testing.T) {
 	t.Parallel()
 	node := func(name string, from, to message.Destination) *testBroker {
-		return startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
-			{Destination: from, Forward: []broker.Forward{{Destination: to}}, ForwardOnly: true},
+		return startWith(t, master.Config{Name: name, Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
+			{Destination: from, Forward: []master.Forward{{Destination: to}}, ForwardOnly: true},
 		}}}, 0)
 	}
 	threeHops := func(t *Terms) { t.ConsumerTTL, t.MessageTTL = 3, 3 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -17,9 +17,9 @@ import (
 // origin.
 func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker {
 	t.Helper()
-	p := broker.DefaultPolicy()
+	p := master.DefaultPolicy()
 	p.Replay, p.ReplayDelay = true, delay
-	return startWith(t, broker.Config{Name: name, Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}, 0)
+	return startWith(t, master.Config{Name: name, Policies: master.Policies{Default: &master.Entry{Policy: p}}}, 0)
 }
 
 // A consumer that moves between brokers receives each message exactly once, including those already
@@ -133,7 +133,7 @@ func TestSharedRouteEndsWithItsExclusiveConsumer(t *testing.T) {
 	for _, by := range []string{"consumer", "policy"} {
 		for _, replay := range []bool{false, true} {
 			t.Run(fmt.Sprint(by, ", replay ", replay), func(t *testing.T) {
-				p := broker.DefaultPolicy()
+				p := master.DefaultPolicy()
 				p.Replay, p.AllExclusive = replay, by == "policy"
 				testSharedRouteEnds(t, p)
 			})
@@ -141,9 +141,9 @@ func TestSharedRouteEndsWithItsExclusiveConsumer(t *testing.T) {
 	}
 }
 
-func testSharedRouteEnds(t *testing.T, p broker.Policy) {
+func testSharedRouteEnds(t *testing.T, p master.Policy) {
 	start := func(name string) *testBroker {
-		return startWith(t, broker.Config{Name: name, Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}, 0)
+		return startWith(t, master.Config{Name: name, Policies: master.Policies{Default: &master.Entry{Policy: p}}}, 0)
 	}
 	a, b, c, d := start("a"), start("b"), start("c"), start("d")
 	shared := func(t *Terms) { t.ConduitQueue = true }
@@ -165,7 +165,7 @@ func testSharedRouteEnds(t *testing.T, p broker.Policy) {
 	}
 	for _, s := range []*testBroker{a, b, d} { // a message that d passed on would have no hops left
 		s.await("the end of the routes to c", func() bool {
-			return !slices.ContainsFunc(s.Broker.ConsumersOf(queue("q")), func(r broker.ConsumerStats) bool { return strings.HasPrefix(r.Spec.Via, "[c") })
+			return !slices.ContainsFunc(s.Broker.ConsumersOf(queue("q")), func(r master.ConsumerStats) bool { return strings.HasPrefix(r.Spec.Via, "[c") })
 		})
 	}
 	a.send(a.client(), "/queue/q", "m")
@@ -198,13 +198,13 @@ func TestStandbyBetweenTwoConsumersOfOneBroker(t *testing.T) {
 	t.Parallel()
 	for _, by := range []string{"consumer", "policy", "reload", "wildcard", "static"} {
 		t.Run(by, func(t *testing.T) {
-			rules := func(exclusive bool) broker.Rules {
-				p := broker.DefaultPolicy()
+			rules := func(exclusive bool) master.Rules {
+				p := master.DefaultPolicy()
 				p.AllExclusive = exclusive
-				return broker.Rules{Policies: broker.Policies{Entries: []broker.Entry{{Kind: message.Queue, Pattern: "q", Policy: p}}}}
+				return master.Rules{Policies: master.Policies{Entries: []master.Entry{{Kind: message.Queue, Pattern: "q", Policy: p}}}}
 			}
 			policies := rules(by != "consumer" && by != "reload").Policies
-			a, b := startWith(t, broker.Config{Name: "a", Policies: policies}, 0), startWith(t, broker.Config{Name: "b", Policies: policies}, 0)
+			a, b := startWith(t, master.Config{Name: "a", Policies: policies}, 0), startWith(t, master.Config{Name: "b", Policies: policies}, 0)
 			spec := client.Spec{Destination: "/queue/q", Headers: headers("activemq.exclusive", fmt.Sprint(by == "consumer"))}
 			if by == "wildcard" {
 				spec.Destination = "/queue/*"
@@ -226,7 +226,7 @@ func TestStandbyBetweenTwoConsumersOfOneBroker(t *testing.T) {
 			active := b.consume(b.client(), spec)
 			var old string
 			a.await("a subscription for the consumer", func() bool {
-				return slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(s broker.ConsumerStats) bool {
+				return slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(s master.ConsumerStats) bool {
 					old = s.Spec.ID
 					return s.Spec.Replay != ""
 				})
@@ -247,7 +247,7 @@ func TestStandbyBetweenTwoConsumersOfOneBroker(t *testing.T) {
 				a.network.Update([]Connector{connector(b, duplex)})
 			}
 			a.await("the end of the old subscription", func() bool {
-				return !slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(s broker.ConsumerStats) bool { return s.Spec.ID == old })
+				return !slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(s master.ConsumerStats) bool { return s.Spec.ID == old })
 			})
 			a.send(a.client(), "/queue/q", "m")
 			a.receive(standby, "m")
@@ -286,7 +286,7 @@ func TestStandbysWithALowPriority(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.await("a subscription with the priority of its consumer", func() bool {
-		return slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(s broker.ConsumerStats) bool { return s.Spec.Priority == -2 })
+		return slices.ContainsFunc(a.Broker.ConsumersOf(queue("q")), func(s master.ConsumerStats) bool { return s.Spec.Priority == -2 })
 	})
 	a.send(a.client(), "/queue/q", "m")
 	a.receive(standby, "m")
@@ -295,10 +295,10 @@ func TestStandbysWithALowPriority(t *testing.T) {
 // If the two brokers ranked the wildcard consumers of a new queue differently, each could pass its messages to the other.
 func TestWildcardConsumersKeepTheirOrderAtANewQueue(t *testing.T) {
 	t.Parallel()
-	p := broker.DefaultPolicy()
+	p := master.DefaultPolicy()
 	p.AllExclusive = true
-	policies := broker.Policies{Default: &broker.Entry{Policy: p}}
-	a, b := startWith(t, broker.Config{Name: "a", Policies: policies}, 0), startWith(t, broker.Config{Name: "b", Policies: policies}, 0)
+	policies := master.Policies{Default: &master.Entry{Policy: p}}
+	a, b := startWith(t, master.Config{Name: "a", Policies: policies}, 0), startWith(t, master.Config{Name: "b", Policies: policies}, 0)
 	a.connect(b, duplex)
 	here, spec := a.client(), client.Spec{Destination: "/queue/q.>"}
 	active := b.consume(b.client(), spec)

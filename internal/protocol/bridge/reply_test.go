@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -164,7 +164,7 @@ func TestMirrorFollowsTheRulesOfItsConsumer(t *testing.T) {
 		}
 	}
 	has := func(name string) bool {
-		return slices.ContainsFunc(a.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Name == name })
+		return slices.ContainsFunc(a.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Destination.Name == name })
 	}
 	mirror("replayed", "a")
 	mirror("first", "d")
@@ -218,7 +218,7 @@ func TestReplyOutlivesTheConnectionOfItsBridge(t *testing.T) {
 func TestParkedRepliesStayWithTheirUser(t *testing.T) {
 	t.Parallel()
 	guard := guardFor([]string{">"})
-	b := startWith(t, broker.Config{Name: "b", Access: func() *access.Guard { return guard }}, 0)
+	b := startWith(t, master.Config{Name: "b", Access: func() *access.Guard { return guard }}, 0)
 	d := &wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}
 	asBridge := &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "a"}, BrokerName: "a", NetworkConnection: true}
 	create := func(user string, as *wire.BrokerInfo) *peer.Peer {
@@ -263,7 +263,7 @@ func TestLimitsOfTheWaitForAMirror(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mirror := &wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}
 		near, far := net.Pipe()
-		b := solo.Start(t, broker.Config{Name: "b"})
+		b := solo.Start(t, master.Config{Name: "b"})
 		b.Handle(far, func(ctx context.Context, far net.Conn) {
 			_ = openwire.Serve(ctx, far, b.Broker, openwire.Options{BrokerName: "b", Inactivity: -1})
 		})

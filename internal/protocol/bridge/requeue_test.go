@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 )
 
 // changed fails the test unless an operator's command has processed a message.
-func (s *testBroker) changed(c broker.Change, err error) {
+func (s *testBroker) changed(c master.Change, err error) {
 	s.t.Helper()
 	if c.Done == 0 || err != nil {
 		s.t.Fatalf("the command returned %+v, %v", c, err)
@@ -24,7 +24,7 @@ func (s *testBroker) changed(c broker.Change, err error) {
 func (s *testBroker) move(path ...string) {
 	s.t.Helper()
 	for i, to := range path[1:] {
-		s.changed(s.Broker.Move(s.ctx(), path[i], broker.Selection{}, queue(to)))
+		s.changed(s.Broker.Move(s.ctx(), path[i], master.Selection{}, queue(to)))
 	}
 }
 
@@ -49,7 +49,7 @@ func (s *testBroker) rejectAndRetry() {
 	}
 	s.awaitConsumers("queue://q", 0)
 	s.await("the dead letter", func() bool {
-		moved, _ := s.Broker.SendBack(s.ctx(), "ActiveMQ.DLQ", broker.Selection{}) // the queue may not exist yet
+		moved, _ := s.Broker.SendBack(s.ctx(), "ActiveMQ.DLQ", master.Selection{}) // the queue may not exist yet
 		return moved.Done == 1
 	})
 }
@@ -70,7 +70,7 @@ func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
 		"failover":    {operate: func(s *testBroker) { s.move("q", "a"); s.Failover(); s.move("a", "q"); s.Failover() }},
 		"dead letter": {operate: (*testBroker).rejectAndRetry},
 		"remove": {operate: func(s *testBroker) {
-			s.changed(s.Broker.Remove(s.ctx(), "q", broker.Selection{}))
+			s.changed(s.Broker.Remove(s.ctx(), "q", master.Selection{}))
 			s.restore()
 		}},
 		"purge": {operate: func(s *testBroker) {
@@ -85,7 +85,7 @@ func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
 	} {
 		for _, direction := range []string{"forwarded", "fetched"} {
 			t.Run(name+"/"+direction, func(t *testing.T) {
-				source, target := startWith(t, broker.Config{Name: "source", Bin: broker.Bin{Keep: time.Hour, Bytes: 1 << 20}}, 0), start(t, "target")
+				source, target := startWith(t, master.Config{Name: "source", Bin: master.Bin{Keep: time.Hour, Bytes: 1 << 20}}, 0), start(t, "target")
 				near, far := source, target
 				if direction == "fetched" {
 					near, far = target, source
@@ -216,7 +216,7 @@ func TestOperatorsCopyReturnsToItsFirstBroker(t *testing.T) {
 	far.awaitBridgeTopics("t")
 	near.post(queue("q"), "", "m")
 	far.await("the copy", func() bool {
-		n, _ := far.Broker.Copy(far.ctx(), "q", broker.Selection{}, message.Destination{Kind: message.Topic, Name: "t"})
+		n, _ := far.Broker.Copy(far.ctx(), "q", master.Selection{}, message.Destination{Kind: message.Topic, Name: "t"})
 		return n == 1
 	})
 	near.receive(ann, "m")
@@ -239,7 +239,7 @@ func TestMovedMessageIsReplayed(t *testing.T) {
 		near.awaitConsumers("queue://q", 0)
 		far.awaitConsumers("queue://q", 0)
 		s.await("the move", func() bool {
-			c, err := s.Broker.Move(s.ctx(), "q", broker.Selection{}, queue("parked"))
+			c, err := s.Broker.Move(s.ctx(), "q", master.Selection{}, queue("parked"))
 			return c.Done == 1 && err == nil
 		})
 		s.move("parked", "q")
@@ -269,7 +269,7 @@ func TestRetryIntoTheBridgesSubscription(t *testing.T) {
 	l.down()
 	l.up()
 	source.awaitBridgeTopics("t")
-	source.changed(source.Broker.SendBack(source.ctx(), "ActiveMQ.DLQ", broker.Selection{}))
+	source.changed(source.Broker.SendBack(source.ctx(), "ActiveMQ.DLQ", master.Selection{}))
 	source.post(topics("t")[0], "", "last")
 	target.receive(sub, "last")
 }
@@ -305,9 +305,9 @@ func TestCopiesOfAResendCross(t *testing.T) {
 // Two subscriptions read one queue, and the target refuses a message of one.
 func TestRefusalPausesAllSubscriptionsOfAQueue(t *testing.T) {
 	t.Parallel()
-	cfg, p := broker.Config{Name: "b", Limits: broker.Limits{SendTimeout: 50 * time.Millisecond}}, broker.DefaultPolicy()
+	cfg, p := master.Config{Name: "b", Limits: master.Limits{SendTimeout: 50 * time.Millisecond}}, master.DefaultPolicy()
 	p.QueueMessages = 10
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "q.a", Policy: p}}
+	cfg.Policies.Entries = []master.Entry{{Pattern: "q.a", Policy: p}}
 	a, b := start(t, "a"), startWith(t, cfg, 0)
 	sub := b.consume(b.client(), client.Spec{Destination: "/queue/q.a"})
 	a.connect(b, twoHops, func(t *Terms) { t.Prefetch, t.Static = 4, []message.Destination{queue("q.>")} })

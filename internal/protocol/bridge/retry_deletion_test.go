@@ -3,16 +3,16 @@ package bridge
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // The full target keeps a message in flight, which delays the deletion of a subscription after its last probe.
 func TestRetryAfterTheLastProbe(t *testing.T) {
 	t.Parallel()
-	cfg, p := broker.Config{Name: "target"}, broker.DefaultPolicy()
+	cfg, p := master.Config{Name: "target"}, master.DefaultPolicy()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []broker.Entry{{Pattern: ">", Policy: p}}
+	cfg.Policies.Entries = []master.Entry{{Pattern: ">", Policy: p}}
 	l := link{start(t, "source"), startWith(t, cfg, 0), false}
 	l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
 	l.up()

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -18,7 +18,7 @@ func (s *testBroker) awaitReplacement(old Durable) Durable {
 
 func (s *testBroker) retry(want int) {
 	s.t.Helper()
-	if moved, err := s.Broker.SendBack(s.ctx(), "ActiveMQ.DLQ", broker.Selection{}); moved.Done != want || err != nil {
+	if moved, err := s.Broker.SendBack(s.ctx(), "ActiveMQ.DLQ", master.Selection{}); moved.Done != want || err != nil {
 		s.t.Fatalf("retried %d, want %d: %v", moved.Done, want, err)
 	}
 }
@@ -145,9 +145,9 @@ func TestRedeliveryOfAnOrphan(t *testing.T) {
 }
 
 func redeliverOrphan(t *testing.T, topic string) {
-	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
+	cfg.Policies.Entries = []master.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
 	l.orphan(topic)
@@ -168,9 +168,9 @@ func redeliverOrphan(t *testing.T, topic string) {
 // A rule routes a forwarded message to two topics, and each connector forwards one of them.
 func TestPartsOfAListAreNoResends(t *testing.T) {
 	t.Parallel()
-	rule := broker.Composite{Destination: topics("in")[0], Forward: []broker.Forward{{Destination: topics("t.a")[0]}, {Destination: topics("t.b")[0]}}}
+	rule := master.Composite{Destination: topics("in")[0], Forward: []master.Forward{{Destination: topics("t.a")[0]}, {Destination: topics("t.b")[0]}}}
 	first, target := start(t, "first"), start(t, "target")
-	source := startWith(t, broker.Config{Name: "source", Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}, 0)
+	source := startWith(t, master.Config{Name: "source", Virtual: master.Virtual{Composites: []master.Composite{rule}}}, 0)
 	target.subscribe("ann", "t.>", wire.ConsumerInfo{})
 	for _, name := range []string{"t.a", "t.b"} {
 		source.connect(target, twoHops, func(t *Terms) { t.Name, t.Excluded = name, topics(name) })
@@ -237,9 +237,9 @@ func TestRepeatedBacklogOfOrphans(t *testing.T) {
 		t.Skip("make test-store runs this")
 	}
 	const backlog = 40_000
-	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
+	cfg.Policies.Entries = []master.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
 	l.target.subscribe(nextClient, "t.>", wire.ConsumerInfo{SubscriptionName: nextName}) // beyond consumerTTL

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -25,8 +25,8 @@ func virtualDemand(t *Terms) {
 
 // startVirtual starts a broker with the default virtual topic and two composite destinations that forward to the queue "target".
 func startVirtual(t *testing.T, onCreation bool) *testBroker {
-	to := []broker.Forward{{Destination: queue("target")}}
-	return startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{ConsumerDemand: true, QueueDemand: onCreation, Composites: []broker.Composite{
+	to := []master.Forward{{Destination: queue("target")}}
+	return startWith(t, master.Config{Name: "far", Virtual: master.Virtual{ConsumerDemand: true, QueueDemand: onCreation, Composites: []master.Composite{
 		{Destination: queue("orders"), Forward: to, ForwardOnly: true},
 		{Destination: message.Destination{Kind: message.Topic, Name: "news"}, Forward: to, ForwardOnly: true},
 	}}}, 0)
@@ -223,9 +223,9 @@ func TestForcedTopicOfAWiderSubscriptionNeedsNoSubscriber(t *testing.T) {
 
 // startComposite starts a broker whose topic "in" keeps its messages, and leads to the topic "out" through a queue.
 func startComposite(t *testing.T, name string) *testBroker {
-	return startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
-		{Destination: topics("in")[0], Forward: []broker.Forward{{Destination: queue("link")}}},
-		{Destination: queue("link"), ForwardOnly: true, Forward: []broker.Forward{{Destination: topics("out")[0]}}},
+	return startWith(t, master.Config{Name: name, Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
+		{Destination: topics("in")[0], Forward: []master.Forward{{Destination: queue("link")}}},
+		{Destination: queue("link"), ForwardOnly: true, Forward: []master.Forward{{Destination: topics("out")[0]}}},
 	}}}, 0)
 }
 
@@ -260,7 +260,7 @@ func TestSecondCopyBehindACompositeTopicIsFlagged(t *testing.T) {
 
 func TestSourceWithoutDurableSubscriptionsStillForwards(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		l.source, l.target = startWith(t, broker.Config{Name: "near", NoDurables: true}, 0), startComposite(t, "far")
+		l.source, l.target = startWith(t, master.Config{Name: "near", NoDurables: true}, 0), startComposite(t, "far")
 		sub := l.target.resume("ann", "out")
 		l.up(virtualDemand)
 		for _, topic := range []string{"in", "out"} {
@@ -274,8 +274,8 @@ func TestSourceWithoutDurableSubscriptionsStillForwards(t *testing.T) {
 func TestCyclicRulesDoNotKeepVirtualDemand(t *testing.T) {
 	t.Parallel()
 	node := func(name, from, to string) *testBroker {
-		return startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
-			{Destination: topics(from)[0], Forward: []broker.Forward{{Destination: topics(to)[0]}}},
+		return startWith(t, master.Config{Name: name, Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
+			{Destination: topics(from)[0], Forward: []master.Forward{{Destination: topics(to)[0]}}},
 		}}}, 0)
 	}
 	ring := []*testBroker{node("a", "x", "y"), node("b", "y", "z"), node("c", "z", "x")}

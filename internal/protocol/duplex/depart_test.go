@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	mqttwire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/codec/openwire"
@@ -59,7 +59,7 @@ func TestPlannedDisconnect(t *testing.T) {
 	for _, p := range protocols(t) {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{})
+				n := solo.Start(t, master.Config{})
 				pipes, client := connect()
 				server := dismissible{pipes, make(chan duplex.Dismisser, 1)}
 				served := make(chan error, 1)
@@ -125,7 +125,7 @@ func TestPlannedDisconnectOfIdleClient(t *testing.T) {
 	for _, p := range protocols(t) {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{})
+				n := solo.Start(t, master.Config{})
 				pipes, client := connect()
 				defer client.Close()
 				server := dismissible{pipes, make(chan duplex.Dismisser, 1)}
@@ -147,7 +147,7 @@ func TestPlannedDisconnectOfIdleClient(t *testing.T) {
 
 func TestPlannedDisconnectReportsAClientThatKeepsSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := solo.Start(t, broker.Config{})
+		n := solo.Start(t, master.Config{})
 		pipes, client := connect()
 		server := dismissible{pipes, make(chan duplex.Dismisser, 1)}
 		var tasks sync.WaitGroup
@@ -180,7 +180,7 @@ func TestPlannedDisconnectSkipsDependentFrames(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{})
+				n := solo.Start(t, master.Config{})
 				pipes, client := connect()
 				server := dismissible{pipes, make(chan duplex.Dismisser, 1)}
 				var tasks sync.WaitGroup
@@ -205,7 +205,7 @@ func TestPlannedDisconnectSkipsDependentFrames(t *testing.T) {
 				if bytes.Contains(output, []byte("ERROR")) {
 					t.Errorf("the client received %q", output)
 				}
-				if !slices.ContainsFunc(n.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Name == "q" && d.Balance.Enqueued == 3 }) {
+				if !slices.ContainsFunc(n.Broker.Destinations(), func(d master.DestinationStats) bool { return d.Destination.Name == "q" && d.Balance.Enqueued == 3 }) {
 					t.Error("the queue has not received three messages")
 				}
 			})

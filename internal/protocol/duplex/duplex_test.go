@@ -69,11 +69,11 @@ func TestPanicThatMayLeaveALockHeldEndsTheProcess(t *testing.T) {
 	cases := map[string]func(*textConn){
 		"handler in the broker": func(c *textConn) {
 			defer c.EndWith(context.Background())()
-			_, _ = new(broker.Conn).Begin()
+			new(broker.Client).Budget() // it has no host
 		},
 		"writer in the broker": func(c *textConn) {
 			defer c.survivePanic(new(error))
-			_, _ = new(broker.Conn).Begin()
+			new(broker.Client).Budget() // it has no host
 		},
 	}
 	if cause := cases[os.Getenv(variable)]; cause != nil {

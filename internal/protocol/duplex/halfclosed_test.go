@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	mqttwire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -18,7 +18,7 @@ func TestHalfClosedWhileBlocked(t *testing.T) {
 	for _, p := range protocols(t)[:2] {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
+				n := solo.Start(t, master.Config{Limits: master.Limits{InFlight: 4 << 10}})
 				server, client := connect()
 				done := make(chan struct{})
 				go func() {
@@ -57,7 +57,7 @@ func TestHalfClosedMQTT(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := protocols(t)[3]
-				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
+				n := solo.Start(t, master.Config{Limits: master.Limits{InFlight: 4 << 10}})
 				server, client := connect()
 				go func() { _ = p.serve(t.Context(), server, n.Broker) }() // the test checks only the responses
 				got := make(chan []byte)

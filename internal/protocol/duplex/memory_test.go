@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -23,7 +23,7 @@ func TestSenderThatStallsInALargeMessageLosesItsTurn(t *testing.T) {
 		}
 		synctest.Test(t, func(t *testing.T) {
 			b := budget.New(0)
-			n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b}})
+			n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b}})
 			server, client := connect()
 			defer client.Close()
 			ended := make(chan error)
@@ -47,9 +47,9 @@ func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {
 			continue
 		}
 		synctest.Test(t, func(t *testing.T) {
-			b, policy := budget.New(0), broker.DefaultPolicy()
+			b, policy := budget.New(0), master.DefaultPolicy()
 			policy.QueueMessages = 1
-			n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b, SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+			n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b, SendTimeout: time.Hour}, Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
 			server, client := connect()
 			defer client.Close()
 			ended := make(chan error, 1)
@@ -76,9 +76,9 @@ func TestBlockedSessionsTakeOneTurn(t *testing.T) {
 	p := all[slices.IndexFunc(all, func(p protocol) bool { return p.name == "OpenWire" })]
 	synctest.Test(t, func(t *testing.T) {
 		const memory = 320 << 20
-		b, policy := budget.New(memory), broker.DefaultPolicy()
+		b, policy := budget.New(memory), master.DefaultPolicy()
 		policy.QueueMessages = 1
-		n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b, SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+		n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b, SendTimeout: time.Hour}, Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
 		server, client := connect()
 		defer client.Close()
 		go func() { _ = p.serve(t.Context(), server, n.Broker) }()

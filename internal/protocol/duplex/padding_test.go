@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -127,9 +128,9 @@ func TestUncountedFieldsAreNotKept(t *testing.T) {
 			}
 			t.Run(c.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					policy := broker.DefaultPolicy()
+					policy := master.DefaultPolicy()
 					policy.QueueMessages = 1
-					n := solo.Start(t, broker.Config{Limits: broker.Limits{SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+					n := solo.Start(t, master.Config{Limits: master.Limits{SendTimeout: time.Hour}, Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
 					server, client := connect()
 					ended := make(chan error, 1)
 					go func() { ended <- p.serve(t.Context(), server, n.Broker) }()
@@ -174,7 +175,7 @@ func TestUnreadRepliesAreLimitedInBytes(t *testing.T) {
 	}
 	for _, p := range protocols(t)[:3] {
 		synctest.Test(t, func(t *testing.T) {
-			n := solo.Start(t, broker.Config{})
+			n := solo.Start(t, master.Config{})
 			server, client := connect()
 			ended := make(chan error, 1)
 			go func() { ended <- p.serve(t.Context(), server, n.Broker) }()

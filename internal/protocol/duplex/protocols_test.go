@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
 	mqttwire "github.com/quorate/quorate/internal/codec/mqtt"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
@@ -26,7 +27,7 @@ import (
 // responses.
 type protocol struct {
 	name  string
-	serve func(context.Context, net.Conn, *broker.Broker) error
+	serve func(context.Context, net.Conn, broker.Broker) error
 	login []byte
 	send  func(body string) []byte // encodes a persistent message to "q" that requests a confirmation
 	ask   []byte                   // a request that gets a response without a log entry
@@ -34,18 +35,18 @@ type protocol struct {
 
 func protocols(t *testing.T) []protocol {
 	return []protocol{
-		{"OpenWire", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
+		{"OpenWire", func(ctx context.Context, c net.Conn, b broker.Broker) error {
 			return openwire.Serve(ctx, c, b, openwire.Options{})
 		}, openwireLogin(t), openwireMessage(t), openwireFlush(t)},
-		{"STOMP", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
+		{"STOMP", func(ctx context.Context, c net.Conn, b broker.Broker) error {
 			return stomp.Serve(ctx, c, b, stomp.Options{})
 		}, []byte("CONNECT\naccept-version:1.2\nclient-id:c\n\n\x00"), func(body string) []byte {
 			return []byte("SEND\ndestination:/queue/q\npersistent:true\nreceipt:r\n\n" + body + "\x00")
 		}, []byte("BEGIN\ntransaction:t\nreceipt:r\n\n\x00ABORT\ntransaction:t\nreceipt:r\n\n\x00")},
-		{"AMQP", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
+		{"AMQP", func(ctx context.Context, c net.Conn, b broker.Broker) error {
 			return amqp.Serve(ctx, c, b, amqp.Options{WithoutSASL: true})
 		}, amqpLogin(), amqpMessage(), amqpwire.AppendFrame(nil, 0, &amqpwire.Flow{IncomingWindow: 100, OutgoingWindow: 100, Echo: true}, nil)},
-		{"MQTT", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
+		{"MQTT", func(ctx context.Context, c net.Conn, b broker.Broker) error {
 			return mqtt.Serve(ctx, c, b, mqtt.Options{})
 		}, mqttLogin(), func(body string) []byte {
 			return (&mqttwire.Publish{Topic: "q", QoS: 1, ID: 1, Payload: []byte(body)}).Append(nil, mqttwire.V311)
@@ -199,7 +200,7 @@ func TestEnds(t *testing.T) {
 				}
 				t.Run(p.name+"/"+phase+"/"+end, func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
-						n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
+						n := solo.Start(t, master.Config{Limits: master.Limits{InFlight: 4 << 10}})
 						server, client := connect()
 						done := make(chan struct{})
 						go func() {
@@ -230,7 +231,7 @@ func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 	for _, p := range protocols(t)[:3] {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
+				n := solo.Start(t, master.Config{Limits: master.Limits{InFlight: 4 << 10}})
 				server, client := connect()
 				done := make(chan struct{})
 				go func() {
@@ -246,7 +247,7 @@ func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 				n.Hold(false, false)
 				<-done
 				synctest.Wait()
-				if got, _, err := n.Broker.Count(t.Context(), "q", broker.Question{}); got != 3 || err != nil {
+				if got, _, err := n.Broker.Count(t.Context(), "q", master.Question{}); got != 3 || err != nil {
 					t.Errorf("%d of 3 messages were stored: %v", got, err)
 				}
 			})
@@ -268,7 +269,7 @@ func TestHalfClosed(t *testing.T) {
 	for _, p := range protocols(t)[:2] {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{})
+				n := solo.Start(t, master.Config{})
 				server, client := connect()
 				done := make(chan struct{})
 				go func() {

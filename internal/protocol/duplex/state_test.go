@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
 	mqttwire "github.com/quorate/quorate/internal/codec/mqtt"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
@@ -97,7 +97,7 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 				c.login = p.login
 			}
 			solo.Run(t, c.name, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: budget.New(3 << 20)}})
+				n := solo.Start(t, master.Config{Limits: master.Limits{Budget: budget.New(3 << 20)}})
 				// accepted returns how many requests a new connection sends before its refusal.
 				accepted := func(most int, requests ...func(int) []byte) (i int) {
 					server, client := connect()

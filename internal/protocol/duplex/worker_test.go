@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
@@ -26,7 +27,7 @@ type worker struct {
 	ended  chan struct{}
 }
 
-func startWorker(t *testing.T, p protocol, cfg broker.Config) *worker {
+func startWorker(t *testing.T, p protocol, cfg master.Config) *worker {
 	pipes, client := connect()
 	w := &worker{Node: solo.Start(t, cfg), client: client, server: dismissible{pipes, make(chan duplex.Dismisser, 1)}, ended: make(chan struct{})}
 	w.tasks.Go(func() { _ = p.serve(t.Context(), w.server, w.Broker) })
@@ -93,10 +94,10 @@ func TestWorkersResultOutlastsTheSendTimeout(t *testing.T) {
 		for _, p := range protocols(t) {
 			t.Run(name+"/"+p.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					var cfg broker.Config
-					limited := broker.DefaultPolicy()
+					var cfg master.Config
+					limited := master.DefaultPolicy()
 					limited.QueueMessages = 2
-					cfg.Policies.Entries = []broker.Entry{{Pattern: "q", Policy: limited}}
+					cfg.Policies.Entries = []master.Entry{{Pattern: "q", Policy: limited}}
 					w := startWorker(t, p, cfg)
 					if consumes {
 						w.write(subscription(t, p.name, "in"))
@@ -123,7 +124,7 @@ func TestPlannedDisconnectKeepsTheInputOfAnIgnoredResult(t *testing.T) {
 			}
 			t.Run(name+"/"+p.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					w := startWorker(t, p, broker.Config{})
+					w := startWorker(t, p, master.Config{})
 					w.write(p.send("input"), subscription(t, p.name, "q"))
 					w.tasks.Go(func() { (<-w.server.dismiss)(t.Context(), duplex.Departure{}) })
 					if <-w.ended; ignored {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -31,7 +32,7 @@ func watchDeadLetters(t *testing.T, n *solo.Node) deadLetters {
 
 func TestUndeliverableMessagesAreDeadLetters(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		dead := watchDeadLetters(t, n)
 		sub, _ := login(t, address, "sub", mqtt5(60), func(c *wire.Connect) {
 			c.Properties.MaximumPacketSize = 200
@@ -62,7 +63,7 @@ func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			c.options.Prefetch, c.before.Topic, c.after.Topic = 1, "t", "t"
-			n, address := serve(t, broker.Config{}, c.options)
+			n, address := serve(t, master.Config{}, c.options)
 			sub, _ := login(t, address, "sub", mqtt5(3600))
 			sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{c.before}})
 			want[*wire.Suback](sub)
@@ -85,7 +86,7 @@ func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
 func TestChangedNoLocalSurvivesAFailover(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, noLocal := range []bool{true, false} {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			sub, _ := login(t, address, "sub", mqtt5(3600))
 			for _, on := range []bool{!noLocal, noLocal} {
 				sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: on}}})
@@ -110,7 +111,7 @@ func TestChangedNoLocalSurvivesAFailover(t *testing.T) {
 
 func TestRefusedPublishMayBeSentAgain(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession) // so that the message is stored
 		sub.subscribe(1, "t")
 		pub, _ := login(t, address, "pub", mqtt5(0))

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 )
 
@@ -15,7 +15,7 @@ import (
 // is small.
 func BenchmarkPublish(b *testing.B) {
 	const clients, window = 16, 100
-	_, address := serve(b, broker.Config{}, Options{})
+	_, address := serve(b, master.Config{}, Options{})
 	peers := make([]*peer, clients)
 	for i := range peers {
 		peers[i], _ = login(b, address, string(rune('a'+i)))

@@ -29,7 +29,7 @@ type connection struct {
 	conn   net.Conn
 	remote string
 	id     string // connection ID, also the prefix of message IDs
-	broker Broker
+	broker broker.Broker
 	reader *wire.Reader
 	reads  atomic.Uint64 // odd while the reader waits for the client, see Drain
 
@@ -47,8 +47,8 @@ type connection struct {
 	expiry        uint32 // session expiry interval in seconds; MaxUint32 means never; an MQTT 5 DISCONNECT may change it
 	maxPacketSize int    // the client's Maximum Packet Size; 0 means no limit
 	strategy      strategy
-	bc            *broker.Conn // nil before the login
-	userID        string       // JMSXUserID of the client's messages
+	bc            broker.Conn // nil before the login
+	userID        string      // JMSXUserID of the client's messages
 
 	changing     chan struct{} // holds a token while subscriptions change or the session ends
 	detached     chan struct{} // closed by detachSession
@@ -81,7 +81,7 @@ type connection struct {
 	out writer
 }
 
-func newConnection(ctx context.Context, conn net.Conn, b Broker, o Options) *connection {
+func newConnection(ctx context.Context, conn net.Conn, b broker.Broker, o Options) *connection {
 	c := &connection{ctx: ctx, opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	c.out.c, c.changing, c.detached = c, make(chan struct{}, 1), make(chan struct{})
 	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout, ReadAfterReset: true})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -26,7 +27,7 @@ type cluster struct {
 }
 
 // inCluster runs a subtest with a new cluster.
-func inCluster(t *testing.T, name string, cfg broker.Config, test func(*cluster)) {
+func inCluster(t *testing.T, name string, cfg master.Config, test func(*cluster)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cfg.NoAdvisories = true
@@ -51,7 +52,7 @@ var masterChanges = map[string]func(*cluster){
 // acrossChanges runs a test once for each of masterChanges.
 func acrossChanges(t *testing.T, test func(c *cluster, change func())) {
 	for name, change := range masterChanges {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			test(c, func() {
 				synctest.Wait()
 				change(c)
@@ -68,9 +69,9 @@ func (c *cluster) begin(at *solo.Edge, client string, change ...func(*wire.Conne
 	for _, f := range change {
 		f(connect)
 	}
-	b := c.Broker
+	var b broker.Broker = c.Broker
 	if at != nil {
-		b = at.Broker()
+		b = at
 	}
 	o := Options{Leased: b.Leased, VirtualTopics: c.virtual, Prefetch: c.prefetch, Refuse: c.refuse, endInSteps: c.stepwise}
 	near, far := net.Pipe()

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -70,7 +70,7 @@ func TestExchangeAcrossChangeOfMaster(t *testing.T) {
 			if changeName == "transfer" && faultName != "answered" {
 				continue // a transfer needs the log and the relay streams
 			}
-			inCluster(t, changeName+", "+faultName, broker.Config{}, func(c *cluster) {
+			inCluster(t, changeName+", "+faultName, master.Config{}, func(c *cluster) {
 				pub, sub := c.login(c.a, "pub", keepSession), c.login(c.b, "sub", keepSession)
 				sub.subscribe(2, "t")
 				pub.publish("t", "first") // later sends to the topic do not wait for the master
@@ -156,11 +156,11 @@ func TestOrderAcrossChangeOfMaster(t *testing.T) {
 }
 
 // blocking returns a configuration in which the topic fullTopic blocks after one message.
-func blocking() broker.Config {
-	p := broker.DefaultPolicy()
+func blocking() master.Config {
+	p := master.DefaultPolicy()
 	p.QueueMessages = 1
-	return broker.Config{
-		Policies:     broker.Policies{Entries: []broker.Entry{{Pattern: fullQueue.Name, Policy: p}}},
+	return master.Config{
+		Policies:     master.Policies{Entries: []master.Entry{{Pattern: fullQueue.Name, Policy: p}}},
 		Destinations: []message.Destination{fullQueue},
 	}
 }
@@ -338,7 +338,7 @@ func TestBlockedQoS2OutlivesItsConnection(t *testing.T) {
 // A non-persistent session must end if its subscription with QoS 1 or 2 may have lost messages.
 func TestNonPersistentSessionAcrossChangeOfMaster(t *testing.T) {
 	for name, change := range masterChanges {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			var subs []*peer
 			for qos := range byte(3) {
 				sub := c.login(c.a, "sub"+strconv.Itoa(int(qos)), oneAtATime)
@@ -390,7 +390,7 @@ func TestTakeoverAcrossEdges(t *testing.T) {
 		}
 		watcher.wantWillAfter(0)
 	}
-	inCluster(t, "same master", broker.Config{}, func(c *cluster) { takeOver(c, func() {}) })
+	inCluster(t, "same master", master.Config{}, func(c *cluster) { takeOver(c, func() {}) })
 	acrossChanges(t, takeOver)
 }
 
@@ -407,7 +407,7 @@ func TestTakeoverDrainsOtherEdge(t *testing.T) {
 		watcher.receive("status", "online")
 		watcher.quietFor(time.Minute)
 	}
-	inCluster(t, "same master", broker.Config{}, func(c *cluster) { drain(c, synctest.Wait) })
+	inCluster(t, "same master", master.Config{}, func(c *cluster) { drain(c, synctest.Wait) })
 	acrossChanges(t, drain)
 }
 
@@ -445,7 +445,7 @@ func TestSessionExpiryOnEdges(t *testing.T) {
 
 // The end of a connection is logged after the client has connected through another edge.
 func TestLateDisconnectNote(t *testing.T) {
-	inCluster(t, "edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "edge", master.Config{}, func(c *cluster) {
 		first := c.login(c.a, "device", mqtt5(60))
 		first.sync()
 		c.Hold(true, false)
@@ -462,7 +462,7 @@ func TestLateDisconnectNote(t *testing.T) {
 
 // A session keeps the expiry interval that the last CONNACK confirmed.
 func TestChangedExpiryIsLoggedBeforeConnack(t *testing.T) {
-	inCluster(t, "edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "edge", master.Config{}, func(c *cluster) {
 		c.login(c.a, "device", mqtt5(60)).disconnect()
 		synctest.Wait()
 		c.Hold(true, false)
@@ -599,7 +599,7 @@ func retainedStatus(id uint16, text string) *wire.Publish {
 // A slave loses the master for two seconds. Its client continues its session on another node, and publishes a newer status.
 func TestSalvageYieldsToAnySuccessor(t *testing.T) {
 	for _, name := range []string{"control", "no link stealing", "another user name without logins"} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			c.refuse = name == "no link stealing"
 			old := c.login(c.a, "device", keepSession)
 			old.send(retainedStatus(1, "idle"))
@@ -632,7 +632,7 @@ func TestSalvageYieldsToAnySuccessor(t *testing.T) {
 // A slave loses the master for two seconds, in which the master looks for expired sessions. The client never logs in again.
 func TestSweepIsNoSuccessor(t *testing.T) {
 	for _, name := range []string{"control", "sweep"} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			watcher := c.watcher()
 			c.login(c.a, "device", mqtt5(3600)).disconnect()
 			pass(time.Second)

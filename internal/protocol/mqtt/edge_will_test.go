@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -36,7 +37,7 @@ func (p *peer) wantWillAfter(d time.Duration) {
 }
 
 func TestWillAcrossEdges(t *testing.T) {
-	inCluster(t, "precedes the next connection", broker.Config{}, func(c *cluster) {
+	inCluster(t, "precedes the next connection", master.Config{}, func(c *cluster) {
 		watcher, first := c.watcher(), c.login(c.a, "device", offlineAfter(0))
 		c.login(c.b, "device").publish("status", "online")
 		watcher.receive("status", "offline")
@@ -44,7 +45,7 @@ func TestWillAcrossEdges(t *testing.T) {
 		first.wantEnd()
 		watcher.quietFor(time.Minute)
 	})
-	inCluster(t, "CONNACK waits for the log", broker.Config{}, func(c *cluster) {
+	inCluster(t, "CONNACK waits for the log", master.Config{}, func(c *cluster) {
 		watcher, first := c.watcher(), c.login(c.a, "device", offlineAfter(0))
 		c.Hold(true, false)
 		first.Close()
@@ -56,13 +57,13 @@ func TestWillAcrossEdges(t *testing.T) {
 		}
 		watcher.wantWillAfter(0)
 	})
-	inCluster(t, "DISCONNECT revokes", broker.Config{}, func(c *cluster) {
+	inCluster(t, "DISCONNECT revokes", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "device", offlineAfter(0)).send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		c.login(c.b, "device")
 		watcher.quietFor(time.Minute)
 	})
-	inCluster(t, "a return cancels the delay", broker.Config{}, func(c *cluster) {
+	inCluster(t, "a return cancels the delay", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "device", offlineAfter(30)).Close()
 		pass(20 * time.Second)
@@ -71,13 +72,13 @@ func TestWillAcrossEdges(t *testing.T) {
 		second.Close()
 		watcher.wantWillAfter(30 * time.Second)
 	})
-	inCluster(t, "a clean start ends the delay", broker.Config{}, func(c *cluster) {
+	inCluster(t, "a clean start ends the delay", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "device", offlineAfter(30)).Close()
 		c.login(c.b, "device")
 		watcher.wantWillAfter(0)
 	})
-	inCluster(t, "DISCONNECT shortens the delay", broker.Config{}, func(c *cluster) {
+	inCluster(t, "DISCONNECT shortens the delay", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "device", offlineAfter(30)).send(&wire.Disconnect{
 			Kind: wire.TypeDisconnect, Code: 4, Properties: (&wire.Properties{SessionExpiry: 5}).Set(wire.SessionExpiry),
@@ -100,7 +101,7 @@ func TestWillSurvivesChangeOfMaster(t *testing.T) {
 
 // The will of a client that fails while there is no master is published by the next master.
 func TestWillWithoutMaster(t *testing.T) {
-	inCluster(t, "crash", broker.Config{}, func(c *cluster) {
+	inCluster(t, "crash", master.Config{}, func(c *cluster) {
 		watcher, failed, orderly := c.watcher(), c.login(c.a, "failed", offlineAfter(0)), c.login(c.a, "orderly", offlineAfter(0))
 		synctest.Wait()
 		c.EndTerm()
@@ -115,7 +116,7 @@ func TestWillWithoutMaster(t *testing.T) {
 
 // An edge that has missed the end of a connection does not make the next master repeat its will.
 func TestWillIsNotRepeated(t *testing.T) {
-	inCluster(t, "crash", broker.Config{}, func(c *cluster) {
+	inCluster(t, "crash", master.Config{}, func(c *cluster) {
 		watcher, device := c.watcher(), c.login(c.a, "device", offlineAfter(0))
 		c.a.LoseAnswers()
 		device.Close()
@@ -131,7 +132,7 @@ func TestWillsOfLostEdge(t *testing.T) {
 		delay uint32
 		after time.Duration
 	}{"no delay": {0, 10 * time.Second}, "short delay": {3, 10 * time.Second}, "long delay": {30, 30 * time.Second}} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			watcher := c.watcher()
 			c.login(c.a, "absent", offlineAfter(s.delay))
 			c.login(c.a, "returns", offlineAfter(s.delay))
@@ -141,7 +142,7 @@ func TestWillsOfLostEdge(t *testing.T) {
 			watcher.wantWillAfter(s.after - 5*time.Second)
 		})
 	}
-	inCluster(t, "another user cannot cancel the will", broker.Config{Access: guardOnce("sales")}, func(c *cluster) {
+	inCluster(t, "another user cannot cancel the will", master.Config{Access: guardOnce("sales")}, func(c *cluster) {
 		watcher := c.login(c.b, "watcher", asUser("root"))
 		watcher.subscribe(1, "sales/#")
 		c.login(c.a, "till", asUser("ann"), withWill(wire.Publish{Topic: "sales/will", Payload: []byte("gone")}))
@@ -154,14 +155,14 @@ func TestWillsOfLostEdge(t *testing.T) {
 
 func TestWillsOfASilentSlaveInATransfer(t *testing.T) {
 	for _, fate := range []string{"fails", "returns", "returns late", "returns after DISCONNECT"} {
-		inCluster(t, fate, broker.Config{}, func(c *cluster) {
+		inCluster(t, fate, master.Config{}, func(c *cluster) {
 			watcher, device := c.watcher(), c.login(c.a, "device", offlineAfter(0))
 			c.a.LoseAnswers()
 			c.a.LoseRequests()
 			if fate == "returns after DISCONNECT" {
 				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 			}
-			c.Broker.BeginHandover(c.t.Context(), broker.HandoverOptions{})
+			c.Broker.BeginHandover(c.t.Context(), master.HandoverOptions{})
 			if _, err := c.Broker.HandOver(c.t.Context()); err != nil {
 				c.t.Fatal(err)
 			}
@@ -181,7 +182,7 @@ func TestWillsOfASilentSlaveInATransfer(t *testing.T) {
 }
 
 func TestPendingWillInTransfer(t *testing.T) {
-	inCluster(t, "delay", broker.Config{}, func(c *cluster) {
+	inCluster(t, "delay", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "absent", offlineAfter(30)).Close()
 		c.login(nil, "returns", offlineAfter(30)).Close()
@@ -190,7 +191,7 @@ func TestPendingWillInTransfer(t *testing.T) {
 		c.login(nil, "returns", mqtt5(3600))
 		watcher.wantWillAfter(20 * time.Second)
 	})
-	inCluster(t, "No Local was switched off", broker.Config{}, func(c *cluster) {
+	inCluster(t, "No Local was switched off", master.Config{}, func(c *cluster) {
 		own := c.login(c.a, "absent", offlineAfter(30))
 		own.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "status", QoS: 1, NoLocal: true}}})
 		want[*wire.Suback](own)
@@ -201,7 +202,7 @@ func TestPendingWillInTransfer(t *testing.T) {
 		pass(time.Minute)
 		c.login(nil, "absent", mqtt5(3600)).wantWillAfter(0)
 	})
-	inCluster(t, "No Local with virtual topics", broker.Config{}, func(c *cluster) {
+	inCluster(t, "No Local with virtual topics", master.Config{}, func(c *cluster) {
 		c.virtual = true
 		watcher, own := c.watcher(), c.login(c.a, "absent", offlineAfter(30))
 		own.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "status", QoS: 1, NoLocal: true}}})
@@ -217,7 +218,7 @@ func TestPendingWillInTransfer(t *testing.T) {
 		c.login(nil, "absent", mqtt5(3600)).quietFor(time.Second)
 		c.login(nil, "absent:1", mqtt5(3600)).wantWillAfter(0)
 	})
-	inCluster(t, "lost edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "lost edge", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "absent", offlineAfter(0))
 		c.login(c.a, "returns", offlineAfter(0))
@@ -227,7 +228,7 @@ func TestPendingWillInTransfer(t *testing.T) {
 		c.login(c.b, "returns")
 		watcher.wantWillAfter(6 * time.Second)
 	})
-	inCluster(t, "due during the transfer", broker.Config{}, func(c *cluster) {
+	inCluster(t, "due during the transfer", master.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "absent", offlineAfter(1)).Close()
 		synctest.Wait()
@@ -267,7 +268,7 @@ func TestNoWillWhenEdgeCloses(t *testing.T) {
 			c.OpenGate()
 		},
 	} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			watcher, device := c.watcher(), c.login(c.a, "device", mqtt5(0), offlineAfter(0))
 			device.subscribe(1, "t")
 			start := time.Now()
@@ -327,7 +328,7 @@ func TestBlockedWill(t *testing.T) {
 // A slave loses the master, which publishes the will of a device. The device's held message must not replace that will.
 func TestSalvageNeverFollowsTheWill(t *testing.T) {
 	for _, name := range []string{"control", "silent socket", "closed socket"} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			old := c.login(c.a, "device", func(p *wire.Connect) {
 				p.KeepAlive, p.Will = 30, &wire.Publish{Topic: "status", QoS: 1, Retain: true, Payload: []byte("offline")}
 			})

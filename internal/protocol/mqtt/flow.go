@@ -18,9 +18,9 @@ const yieldAfter = 500 * time.Millisecond
 
 // A flow is the flow control state of a subscription. It is guarded by connection.mu.
 type flow struct {
-	source  *broker.Subscription // nil until the subscription has started
-	yielded bool                 // a shared subscription has returned messages and is paused until the next acknowledgement
-	stalled int                  // its messages in window.stalled
+	source  broker.Subscription // nil until the subscription has started
+	yielded bool                // a shared subscription has returned messages and is paused until the next acknowledgement
+	stalled int                 // its messages in window.stalled
 }
 
 // suspend removes a waiting message from the connection's budget. connection.mu is held.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -77,7 +77,7 @@ func TestLargeSharedMessageWaitsForAnotherMember(t *testing.T) {
 func TestOrderAcrossFilters(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for qos, o := range []Options{{Prefetch: 4}, {Prefetch: 4, VirtualTopics: true}, {Prefetch: 4}} {
-			_, address := serve(t, broker.Config{NoAdvisories: true, Shards: 4}, o)
+			_, address := serve(t, master.Config{NoAdvisories: true, Shards: 4}, o)
 			sub, _ := login(t, address, "sub", keepSession)
 			sub.subscribe(byte(qos), "a", "b/+", "c")
 			pub, _ := login(t, address, "pub", mqtt5(0))
@@ -108,7 +108,7 @@ func TestOrderAcrossFilters(t *testing.T) {
 func TestOfflineSessionStopsNoOtherPublisher(t *testing.T) {
 	for _, virtual := range []bool{false, true} {
 		for qos := range byte(2) {
-			inCluster(t, fmt.Sprint(virtual, qos), broker.Config{Limits: broker.Limits{Memory: 1 << 20, Store: 1 << 20}}, func(c *cluster) {
+			inCluster(t, fmt.Sprint(virtual, qos), master.Config{Limits: master.Limits{Memory: 1 << 20, Store: 1 << 20}}, func(c *cluster) {
 				c.virtual = virtual
 				gone, reader := c.login(nil, "gone", keepSession), c.login(nil, "reader", keepSession)
 				gone.subscribe(1, "flood")
@@ -119,7 +119,7 @@ func TestOfflineSessionStopsNoOtherPublisher(t *testing.T) {
 					flood.send(&wire.Publish{Topic: "flood", QoS: qos, ID: uint16(i + 1), Payload: []byte(payload)})
 					pass(200 * time.Millisecond)
 				}
-				blocked, discarded := c.Broker.Usage().Blocked, c.Broker.Totals().Count(broker.ReasonOfflineSubscriber)
+				blocked, discarded := c.Broker.Usage().Blocked, c.Broker.Totals().Count(master.ReasonOfflineSubscriber)
 				if blocked != int(qos) || (discarded > 0) != (qos == 0) {
 					c.t.Errorf("%d senders are blocked, and %d messages are discarded", blocked, discarded)
 				}
@@ -132,7 +132,7 @@ func TestOfflineSessionStopsNoOtherPublisher(t *testing.T) {
 
 // The discarding of a non-persistent backlog leaves the confirmed messages within it.
 func TestOfflineSessionKeepsConfirmedMessages(t *testing.T) {
-	inCluster(t, "master", broker.Config{Limits: broker.Limits{Memory: 1 << 20}}, func(c *cluster) {
+	inCluster(t, "master", master.Config{Limits: master.Limits{Memory: 1 << 20}}, func(c *cluster) {
 		gone, pub := c.login(nil, "gone", keepSession), c.login(nil, "pub")
 		gone.subscribe(1, "t")
 		gone.disconnect()
@@ -142,7 +142,7 @@ func TestOfflineSessionKeepsConfirmedMessages(t *testing.T) {
 			pub.send(&wire.Publish{Topic: "t", Payload: make([]byte, 64<<10)})
 			pass(time.Second)
 		}
-		if c.Broker.Totals().Count(broker.ReasonOfflineSubscriber) == 0 {
+		if c.Broker.Totals().Count(master.ReasonOfflineSubscriber) == 0 {
 			c.t.Fatal("no message is discarded")
 		}
 		c.failover()
@@ -155,7 +155,7 @@ func TestOfflineSessionKeepsConfirmedMessages(t *testing.T) {
 
 // Messages that wait for the window give up their memory when their subscription ends.
 func TestUnsubscribeFreesWaitingMessages(t *testing.T) {
-	inCluster(t, "retained", broker.Config{}, func(c *cluster) {
+	inCluster(t, "retained", master.Config{}, func(c *cluster) {
 		sender, p := c.login(nil, "sender"), c.login(nil, "device", oneAtATime)
 		for topic, size := range map[string]int{"first": 1, "large": maxRetainedBytes, "last": 1} {
 			sender.send(&wire.Publish{Topic: topic, QoS: 1, ID: 1, Retain: true, Payload: make([]byte, size)})

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -17,7 +17,7 @@ import (
 const testTimeout = 2 * time.Minute
 
 // serve starts a node with an MQTT listener, and returns the node and its address.
-func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
+func serve(t testing.TB, cfg master.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	return n, n.Serve(func(ctx context.Context, conn net.Conn) {

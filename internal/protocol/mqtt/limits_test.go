@@ -10,12 +10,13 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func serveLimited(t *testing.T, q limits.Quotas) string {
-	_, address := serve(t, broker.Config{NoAdvisories: true, Limits: broker.Limits{Quotas: &q}}, Options{})
+	_, address := serve(t, master.Config{NoAdvisories: true, Limits: master.Limits{Quotas: &q}}, Options{})
 	return address
 }
 
@@ -151,7 +152,7 @@ func TestResumedSessionsCountForTheirUser(t *testing.T) {
 
 func TestLimitAtLoginIsLogged(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		serve := func(ctx context.Context, conn net.Conn, b *broker.Broker) { _ = Serve(ctx, conn, b, Options{}) }
+		serve := func(ctx context.Context, conn net.Conn, b broker.Broker) { _ = Serve(ctx, conn, b, Options{}) }
 		solo.WantLoggedLimit(t, serve, func(address, client string) {
 			p := dial(t, address, wire.V311)
 			p.send(&wire.Connect{Version: wire.V311, ClientID: client, Clean: true})

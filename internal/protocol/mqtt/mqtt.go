@@ -30,11 +30,6 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// Broker is the part of the broker that a connection uses.
-type Broker interface {
-	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-}
-
 // Options configure a connection. The zero value is usable.
 type Options struct {
 	// IDPrefix is the prefix of all message and connection IDs. If it is empty, a prefix is
@@ -108,7 +103,7 @@ var connectionCount atomic.Uint64
 // Serve handles one MQTT connection until it ends, and then closes conn. It returns nil if the
 // client or the broker ended the connection normally, and the cause otherwise. If conn has a method
 // Established(), Serve calls it once the client has logged in.
-func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
+func Serve(ctx context.Context, conn net.Conn, b broker.Broker, o Options) error {
 	c := newConnection(ctx, conn, b, o.withDefaults())
 	defer c.EndWith(ctx)()
 	c.read()

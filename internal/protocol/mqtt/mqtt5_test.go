@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -29,7 +29,7 @@ func mqtt5(expiry uint32) func(*wire.Connect) {
 // TestRequestAndResponse checks that MQTT 5 properties are delivered with their message.
 func TestRequestAndResponse(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		server, _ := login(t, address, "server", mqtt5(0))
 		server.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "ask/#", QoS: 1}}, Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
 		want[*wire.Suback](server)
@@ -53,7 +53,7 @@ func TestRequestAndResponse(t *testing.T) {
 // code.
 func TestEnhancedAuthentication(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		for wantCode, props := range map[wire.Code]*wire.Properties{
 			wire.BadAuthMethod: (&wire.Properties{AuthMethod: "SCRAM-SHA-256", AuthData: []byte("n,,n=a,r=b")}).Set(wire.AuthMethod, wire.AuthData),
 			wire.ProtocolError: (&wire.Properties{AuthData: []byte("x")}).Set(wire.AuthData),
@@ -77,7 +77,7 @@ func TestEnhancedAuthentication(t *testing.T) {
 func TestSessionExpiry(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var clockOffset atomic.Int64
-		_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
+		_, address := serve(t, master.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
 		for _, c := range []struct {
 			expiry  uint32
 			offline time.Duration
@@ -103,7 +103,7 @@ func TestSessionExpiry(t *testing.T) {
 func TestResumedSessionDoesNotExpire(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var clockOffset atomic.Int64
-		_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
+		_, address := serve(t, master.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
 		for i := range 10 {
 			name := fmt.Sprint("device", i)
 			first, _ := login(t, address, name, mqtt5(60))
@@ -125,7 +125,7 @@ func TestResumedSessionDoesNotExpire(t *testing.T) {
 func TestSilentSessionExpires(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var clockOffset atomic.Int64
-		_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
+		_, address := serve(t, master.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
 		device, _ := login(t, address, "device", mqtt5(60), func(c *wire.Connect) { c.KeepAlive = 1 })
 		device.subscribe(1, "t")
 		if d := want[*wire.Disconnect](device); d.Code != wire.KeepAliveTimeout {
@@ -153,7 +153,7 @@ func durables(n *solo.Node, client string) (all int) {
 // reconnects.
 func TestAbandonedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		for _, name := range []string{"gone", "back"} {
 			device, _ := login(t, address, name, mqtt5(60))
 			device.subscribe(1, "t")
@@ -178,7 +178,7 @@ func TestAbandonedSession(t *testing.T) {
 // and published when the session ends.
 func TestWillDelay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{NoAdvisories: true}, Options{})
+		_, address := serve(t, master.Config{NoAdvisories: true}, Options{})
 		sub, _ := login(t, address, "s")
 		sub.subscribe(1, "#")
 		delayed := func(c *wire.Connect) {
@@ -201,7 +201,7 @@ func TestWillDelay(t *testing.T) {
 // TestSubscriptionOptionsPersist checks that subscription options last as long as the session.
 func TestSubscriptionOptionsPersist(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", mqtt5(3600))
 		sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 2, AsPublished: true}}, Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
 		want[*wire.Suback](sub)
@@ -225,7 +225,7 @@ func TestSubscriptionOptionsPersist(t *testing.T) {
 // or the master changes.
 func TestShared(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		const filter = "$share/workers/jobs/#"
 		worker := func(name string, expiry uint32) *peer {
 			w, ack := login(t, address, name, mqtt5(expiry))
@@ -271,7 +271,7 @@ func TestShared(t *testing.T) {
 // leave concurrently.
 func TestLastMembersLeaveTogether(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		const filter = "$share/workers/jobs"
 		var members []*peer
 		for _, name := range []string{"one", "two"} {
@@ -313,7 +313,7 @@ func TestLastMembersLeaveTogether(t *testing.T) {
 // TestSharedRefused checks that invalid shared subscription filters are refused.
 func TestSharedRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		c, _ := login(t, address, "c", mqtt5(0))
 		if codes := c.subscribe(1, "$share/group", "$share//a", "fine"); !slices.Equal(codes, []wire.Code{wire.InvalidFilter, wire.InvalidFilter, 1}) {
 			t.Errorf("codes %v", codes)
@@ -325,7 +325,7 @@ func TestSharedRefused(t *testing.T) {
 // not count toward the client's Receive Maximum.
 func TestUnsubscribeFreesWindow(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {
 			c.Properties = (&wire.Properties{ReceiveMaximum: 1}).Set(wire.ReceiveMaximum)
 		})
@@ -356,7 +356,7 @@ func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
 			}
 			return time.Now().Add(time.Duration(clockOffset.Load()))
 		}}
-		n, over := solo.Start(t, broker.Config{}), make(chan struct{}, 10)
+		n, over := solo.Start(t, master.Config{}), make(chan struct{}, 10)
 		address := n.Serve(func(ctx context.Context, conn net.Conn) {
 			_ = Serve(ctx, conn, n.Clients(), o)
 			over <- struct{}{}
@@ -394,7 +394,7 @@ func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
 // DISCONNECT when the session is taken over.
 func TestReceiveMaximum(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {
 			c.Properties = (&wire.Properties{ReceiveMaximum: 1}).Set(wire.ReceiveMaximum)
 		})
@@ -417,7 +417,7 @@ func TestReceiveMaximum(t *testing.T) {
 // discard its unacknowledged messages.
 func TestEmptySession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		for client, change := range map[string]func(*wire.Connect){"a minute": mqtt5(60), "for ever": mqtt5(1<<32 - 1), "MQTT 3.1.1": keepSession} {
 			device, ack := login(t, address, client, change)
 			if ack.Present {
@@ -448,7 +448,7 @@ func TestEmptySession(t *testing.T) {
 // durable subscription was deleted while the client was offline.
 func TestDeletedSubscription(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		device, _ := login(t, address, "device", mqtt5(60))
 		device.subscribe(1, "t")
 		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
@@ -473,7 +473,7 @@ func TestDeletedSubscription(t *testing.T) {
 // code other than success.
 func TestWillAfterErrorDisconnect(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "s")
 		sub.subscribe(1, "wills/#")
 		for _, code := range []wire.Code{wire.Success, wire.ProtocolError, wire.DisconnectWithWill} {
@@ -493,7 +493,7 @@ func TestWillAfterErrorDisconnect(t *testing.T) {
 // unreleased message of the old session with the same packet identifier.
 func TestNewSessionSameMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub")
 		sub.subscribe(1, "t")
 		birth := &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("online")}
@@ -517,7 +517,7 @@ func TestNewSessionSameMessage(t *testing.T) {
 // redelivery nor a PUBREL.
 func TestRefusedMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", mqtt5(60))
 		sub.subscribe(2, "t")
 		pub, _ := login(t, address, "pub")

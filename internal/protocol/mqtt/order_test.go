@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -15,7 +15,7 @@ import (
 // Deliveries that wait for their turn leave the write budget to the awaited message.
 func TestWaitingDeliveriesExceedTheirMemory(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{NoAdvisories: true, Limits: broker.Limits{Budget: budget.New(4 << 20)}}, Options{Prefetch: 1})
+		_, address := serve(t, master.Config{NoAdvisories: true, Limits: master.Limits{Budget: budget.New(4 << 20)}}, Options{Prefetch: 1})
 		sub, _ := login(t, address, "sub", keepSession)
 		pub, _ := login(t, address, "pub")
 		const filters = 8
@@ -42,7 +42,7 @@ func TestWaitingDeliveriesExceedTheirMemory(t *testing.T) {
 
 // A planned transfer keeps the non-persistent deliveries that wait for their turn.
 func TestTransferKeepsWaitingDeliveries(t *testing.T) {
-	inCluster(t, "edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "edge", master.Config{}, func(c *cluster) {
 		sub, pub := c.login(c.a, "sub", oneAtATime), c.login(c.b, "pub")
 		sub.subscribe(1, "a", "b")
 		for range 3 {
@@ -66,7 +66,7 @@ func TestTransferKeepsWaitingDeliveries(t *testing.T) {
 
 // The broker becomes idle while the backlogs of a slow client exceed the memory limit.
 func TestSlowClientWithLittleMemory(t *testing.T) {
-	inCluster(t, "master", broker.Config{Limits: broker.Limits{Budget: budget.New(4 << 20)}}, func(c *cluster) {
+	inCluster(t, "master", master.Config{Limits: master.Limits{Budget: budget.New(4 << 20)}}, func(c *cluster) {
 		const filters = 8
 		sub, pub := c.login(nil, "sub", keepSession), c.login(nil, "pub")
 		for i := range filters {
@@ -84,7 +84,7 @@ func TestSlowClientWithLittleMemory(t *testing.T) {
 
 // Messages that wait for the Receive Maximum of a clean session are a backlog that a transfer would discard.
 func TestTransferCheckSeesUnsentDeliveries(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		for _, at := range []*solo.Edge{nil, c.a} {
 			sub, pub := c.login(at, "sub", oneAtATime), c.login(nil, "pub")
 			sub.subscribe(1, "t")

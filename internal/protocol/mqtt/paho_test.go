@@ -9,7 +9,7 @@ import (
 
 	paho "github.com/eclipse/paho.mqtt.golang"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -27,7 +27,7 @@ func waitToken(t *testing.T, token paho.Token) {
 // TestPaho publishes and subscribes at each QoS with the Eclipse Paho client.
 func TestPaho(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		client := func(id string, clean bool) paho.Client {
 			o := paho.NewClientOptions().AddBroker("tcp://" + address).SetClientID(id).SetCleanSession(clean).SetProtocolVersion(4).SetAutoReconnect(false)
 			conn := solo.Dial(t, address)

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -17,7 +17,7 @@ import (
 // changes between its steps.
 func TestQoS2FromClientAcrossFailover(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(1, "t")
 		pub, _ := login(t, address, "pub", keepSession)
@@ -49,7 +49,7 @@ func TestSessionsAfterARecovery(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var passed atomic.Int64
 		now := func() time.Time { return time.Now().Add(time.Duration(passed.Load())) }
-		n, address := serve(t, broker.Config{Now: now}, Options{Now: now})
+		n, address := serve(t, master.Config{Now: now}, Options{Now: now})
 		sub, _ := login(t, address, "sub", mqtt5(3600))
 		sub.subscribe(2, "t")
 		sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
@@ -100,7 +100,7 @@ func TestSessionsAfterARecovery(t *testing.T) {
 
 // A message without a stored subscription has no log entry, but a transfer keeps its subscribers.
 func TestUnstoredQoS2AcrossTransfer(t *testing.T) {
-	inCluster(t, "transfer", broker.Config{}, func(c *cluster) {
+	inCluster(t, "transfer", master.Config{}, func(c *cluster) {
 		sub := c.login(c.a, "sub")
 		sub.subscribe(0, "t")
 		pub := c.login(nil, "pub", keepSession)
@@ -129,7 +129,7 @@ func TestUnstoredQoS2AcrossTransfer(t *testing.T) {
 // packet identifier. Its next message must not be dropped as a duplicate.
 func TestRestartedClient(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub")
 		sub.subscribe(1, "t")
 		for _, payload := range []string{"one", "two"} {
@@ -152,7 +152,7 @@ func TestRestartedClient(t *testing.T) {
 // changes between its steps.
 func TestQoS2ToClientAcrossFailover(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(2, "t")
 		pub, _ := login(t, address, "pub")
@@ -195,7 +195,7 @@ func TestQoS2ToClientAcrossFailover(t *testing.T) {
 // duplicate the packets that the client resends.
 func TestUnhandledPacketsAreDropped(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub")
 		sub.subscribe(1, "t")
 		publish := func(p *peer, id uint16, payload string) {
@@ -230,7 +230,7 @@ func TestUnhandledPacketsAreDropped(t *testing.T) {
 func TestReleasedMessageStillQueued(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, connections := range []int{1, 2} {
-			n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
+			n, address := serve(t, master.Config{}, Options{Prefetch: 1})
 			sub, _ := login(t, address, "sub", keepSession)
 			sub.subscribe(2, "t")
 			pub, _ := login(t, address, "pub")
@@ -283,7 +283,7 @@ func TestReleasedMessageStillQueued(t *testing.T) {
 // TestExchangeOfEndedSubscriptionCompletes checks that PUBCOMP deletes the note of a QoS 2 exchange
 // that has outlived its subscription.
 func TestExchangeOfEndedSubscriptionCompletes(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.subscribe(2, "t")
 		sender := c.login(nil, "sender")
@@ -309,7 +309,7 @@ func TestExchangeOfEndedSubscriptionCompletes(t *testing.T) {
 // before the release is committed.
 func TestReconnectBeforeReleaseIsLogged(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(2, "t")
 		pub, _ := login(t, address, "pub")
@@ -333,7 +333,7 @@ func TestReconnectBeforeReleaseIsLogged(t *testing.T) {
 // and keeps it across a failover.
 func TestQoS2IdentifierRanges(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(2, "a", "b", "c")
 		pub, _ := login(t, address, "pub")
@@ -376,7 +376,7 @@ func TestQoS2IdentifierRanges(t *testing.T) {
 
 func TestRetained(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		pub, _ := login(t, address, "pub")
 		retain := func(topic, payload string, qos byte) {
 			pub.send(&wire.Publish{Topic: topic, Retain: true, QoS: qos, ID: uint16(qos), Payload: []byte(payload)})
@@ -422,11 +422,11 @@ func TestRetained(t *testing.T) {
 // A PUBLISH that is confirmed and dropped appears in the broker's totals.
 func TestDroppedPublishIsCounted(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		pub, _ := login(t, address, "pub")
 		pub.publish("$reserved", "1")
 		pub.publish("$reserved", "2")
-		if got := n.Broker.Totals().Count(broker.ReasonRefused); got != 2 {
+		if got := n.Broker.Totals().Count(master.ReasonRefused); got != 2 {
 			t.Errorf("%d refused messages, want 2", got)
 		}
 	})
@@ -436,7 +436,7 @@ func TestDroppedPublishIsCounted(t *testing.T) {
 // [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{NoAdvisories: true}, Options{DollarTopics: true})
+		_, address := serve(t, master.Config{NoAdvisories: true}, Options{DollarTopics: true})
 		pub, _ := login(t, address, "pub")
 		pub.send(&wire.Publish{Topic: "$own/x", Retain: true, QoS: 1, ID: 1, Payload: []byte("kept")})
 		pub.wantAck(wire.TypePuback)
@@ -463,7 +463,7 @@ func TestRemovedMessageReleasesItsIdentifier(t *testing.T) {
 		"purged":  func(c *cluster) error { return c.Broker.Purge(c.t.Context(), queue) },
 		"deleted": func(c *cluster) error { return c.Broker.Delete(c.t.Context(), queue) },
 	} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			c.virtual = true
 			p := c.login(nil, "device", keepSession)
 			p.subscribe(2, "t")
@@ -488,7 +488,7 @@ func TestRemovedMessageReleasesItsIdentifier(t *testing.T) {
 
 // A resend waits for the window while its subscription ends, and a new subscription gets the range of identifiers.
 func TestWaitingResendKeepsItsIdentifier(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		p, sender := c.login(nil, "device", mqtt5(60)), c.login(nil, "sender")
 		p.subscribe(2, "old", "other")
 		for i, topic := range []string{"old", "other"} {
@@ -515,7 +515,7 @@ func TestWaitingResendKeepsItsIdentifier(t *testing.T) {
 }
 
 func TestEachQoS2StepIsOneEntry(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		for _, c.via = range []*solo.Edge{nil, c.a} {
 			device, sender := c.record(mqtt5(60), startsClean), c.login(c.via, "sender", keepSession)
 			device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 2}))
@@ -537,7 +537,7 @@ func TestEachQoS2StepIsOneEntry(t *testing.T) {
 // A scheduled QoS 2 message that is repeated after a failover is scheduled once.
 func TestScheduledQoS2AcrossFailover(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(1, "t")
 		delay := (&wire.Properties{User: []wire.UserProperty{{Name: "AMQ_SCHEDULED_DELAY", Value: "30000"}}}).Set(wire.User)
@@ -559,7 +559,7 @@ func TestScheduledQoS2AcrossFailover(t *testing.T) {
 // Another spelling of a topic that begins with $ is reserved too, for a message and for a will.
 func TestSpellingsOfDollarTopics(t *testing.T) {
 	for topic, virtual := range map[string]bool{".$SYS/x": false, " $SYS.x": false, "VirtualTopic/$SYS/x": true} {
-		inCluster(t, topic, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, topic, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = virtual
 			watcher := c.login(nil, "watcher")
 			watcher.subscribe(1, "$SYS/#", "device/#")
@@ -576,7 +576,7 @@ func TestSpellingsOfDollarTopics(t *testing.T) {
 // A client that releases a refused message must not be told of a success.
 func TestReleaseOfARefusedMessageFails(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, _ := login(t, address, "device", func(c *wire.Connect) { c.Version = wire.V5 })
 		for _, c := range []struct {
 			topic string

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -87,7 +87,7 @@ func TestRefusedReplacement(t *testing.T) {
 func TestRetriedDeadLetterKeepsItsTopic(t *testing.T) {
 	for _, filter := range []string{"shop/rj/a", "shop/rj/#", "shop/+/a"} {
 		solo.Run(t, filter, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
+			n, address := serve(t, master.Config{}, Options{VirtualTopics: true})
 			sub, _ := login(t, address, "sub", mqtt5(600), keepSession)
 			sub.subscribe(1, filter)
 			pub, _ := login(t, address, "pub")
@@ -99,7 +99,7 @@ func TestRetriedDeadLetterKeepsItsTopic(t *testing.T) {
 				}
 				sub.send(&wire.Ack{Kind: wire.TypePuback, ID: p.ID, Code: 0x80})
 				pass(time.Second)
-				if change, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); change.Done != 1 || err != nil {
+				if change, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", master.Selection{}); change.Done != 1 || err != nil {
 					t.Fatal(change, err)
 				}
 			}

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -14,7 +14,7 @@ import (
 func TestReferral(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		clients, unleased := new(Clients), atomic.Bool{}
-		_, address := serve(t, broker.Config{}, Options{Clients: clients, Leased: func() bool { return !unleased.Load() }})
+		_, address := serve(t, master.Config{}, Options{Clients: clients, Leased: func() bool { return !unleased.Load() }})
 		old, _ := login(t, address, "old")
 		idle, _ := login(t, address, "idle", mqtt5(0))
 		pending, _ := login(t, address, "owed", mqtt5(0))

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -12,9 +12,9 @@ import (
 
 // serveBuffered starts a broker whose topics keep their messages for new subscribers.
 func serveBuffered(t *testing.T) (n *solo.Node, address string, post func(topics, body string)) {
-	p := broker.DefaultPolicy()
-	p.Recovery, p.Audit = broker.RecoverCount, true
-	n, address = serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{{Pattern: ">", Policy: p}}}}, Options{})
+	p := master.DefaultPolicy()
+	p.Recovery, p.Audit = master.RecoverCount, true
+	n, address = serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{{Pattern: ">", Policy: p}}}}, Options{})
 	return n, address, func(topics, body string) {
 		if _, err := n.Broker.Post(t.Context(), &message.Message{Destination: message.Topics(topics), Persistent: true, Body: []byte(body)}); err != nil {
 			t.Fatal(err)
@@ -67,16 +67,16 @@ func TestHiddenCopyReplacesNoVisibleOne(t *testing.T) {
 func TestSessionQueueOutlivesItsRoutingRule(t *testing.T) {
 	for filter, topic := range map[string]string{"out": "out", "#": "$in"} {
 		solo.Test(t, func(t *testing.T) {
-			plain := broker.Virtual{Topics: []broker.VirtualTopic{broker.DefaultVirtualTopic()}}
-			cfg, in := broker.Config{Virtual: plain}, message.Topics("$in")
-			cfg.Virtual.Composites = []broker.Composite{{Destination: in, Forward: []broker.Forward{{Destination: message.Topics("VirtualTopic.out")}}}}
+			plain := master.Virtual{Topics: []master.VirtualTopic{master.DefaultVirtualTopic()}}
+			cfg, in := master.Config{Virtual: plain}, message.Topics("$in")
+			cfg.Virtual.Composites = []master.Composite{{Destination: in, Forward: []master.Forward{{Destination: message.Topics("VirtualTopic.out")}}}}
 			n, address := serve(t, cfg, Options{VirtualTopics: true})
 			sub, _ := login(t, address, "sub", keepSession)
 			sub.subscribe(1, filter)
 			sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 			sub.wantEnd()
 			_, err := n.Broker.Post(t.Context(), &message.Message{Destination: in, Persistent: true, Body: []byte("1")})
-			if err := errors.Join(err, n.Broker.Reload(broker.Rules{Virtual: plain})); err != nil {
+			if err := errors.Join(err, n.Broker.Reload(master.Rules{Virtual: plain})); err != nil {
 				t.Fatal(err)
 			}
 			sub, _ = login(t, address, "sub", keepSession)
@@ -88,9 +88,9 @@ func TestSessionQueueOutlivesItsRoutingRule(t *testing.T) {
 func TestSessionQueueGetsTheTopicOfThePublisher(t *testing.T) {
 	for _, copied := range []string{"VirtualTopic.$audit", "VirtualTopic.audit"} {
 		solo.Test(t, func(t *testing.T) {
-			v := broker.Virtual{Topics: []broker.VirtualTopic{broker.DefaultVirtualTopic()}}
-			v.Composites = []broker.Composite{{Destination: message.Topics("VirtualTopic.a"), Forward: []broker.Forward{{Destination: message.Topics(copied)}}}}
-			_, address := serve(t, broker.Config{Virtual: v}, Options{VirtualTopics: true, DollarTopics: true})
+			v := master.Virtual{Topics: []master.VirtualTopic{master.DefaultVirtualTopic()}}
+			v.Composites = []master.Composite{{Destination: message.Topics("VirtualTopic.a"), Forward: []master.Forward{{Destination: message.Topics(copied)}}}}
+			_, address := serve(t, master.Config{Virtual: v}, Options{VirtualTopics: true, DollarTopics: true})
 			sub, _ := login(t, address, "sub", keepSession)
 			sub.subscribe(1, "#")
 			pub, _ := login(t, address, "pub")

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 )
 
@@ -57,7 +57,7 @@ func TestRetainedQoS2ResumesItsExchange(t *testing.T) {
 	changes["same master"] = func(*cluster) {}
 	for name, change := range changes {
 		for strategy, virtual := range map[string]bool{"default": false, "virtual": true} {
-			inCluster(t, name+"/"+strategy, broker.Config{}, func(c *cluster) {
+			inCluster(t, name+"/"+strategy, master.Config{}, func(c *cluster) {
 				c.virtual = virtual
 				for _, topic := range []string{"t/a", "t/b", "t/c"} {
 					c.retain(topic, "x", nil)
@@ -106,7 +106,7 @@ func TestUnsentRetainedMessageReleasesItsIdentifier(t *testing.T) {
 		return p.receive("a", "x"), b
 	}
 	expiring := (&wire.Properties{MessageExpiry: 10}).Set(wire.MessageExpiry)
-	inCluster(t, "expired", broker.Config{}, func(c *cluster) {
+	inCluster(t, "expired", master.Config{}, func(c *cluster) {
 		a, b := start(c, expiring)
 		pass(time.Minute)
 		p := c.login(nil, "device", mqtt5(3600))
@@ -115,7 +115,7 @@ func TestUnsentRetainedMessageReleasesItsIdentifier(t *testing.T) {
 		p.complete(a.ID)
 		c.wantNoExchange(p, "device")
 	})
-	inCluster(t, "expired while it waits", broker.Config{}, func(c *cluster) {
+	inCluster(t, "expired while it waits", master.Config{}, func(c *cluster) {
 		a, b := start(c, expiring)
 		p := c.login(nil, "device", mqtt5(3600), receiveMaximum(1))
 		p.wantResend(a)
@@ -124,7 +124,7 @@ func TestUnsentRetainedMessageReleasesItsIdentifier(t *testing.T) {
 		p.wantRelease(b.ID)
 		c.wantNoExchange(p, "device")
 	})
-	inCluster(t, "unsubscribed while it waits", broker.Config{}, func(c *cluster) {
+	inCluster(t, "unsubscribed while it waits", master.Config{}, func(c *cluster) {
 		a, b := start(c, nil)
 		p := c.login(nil, "device", mqtt5(3600), receiveMaximum(1))
 		p.wantResend(a)

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -28,7 +28,7 @@ type fixture struct {
 func newFixture(t *testing.T, v wire.Version, o Options) *fixture {
 	s := &fixture{T: t, v: v}
 	o.Now = func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
-	s.Node, s.address = serve(t, broker.Config{Now: o.Now, NoAdvisories: true}, o)
+	s.Node, s.address = serve(t, master.Config{Now: o.Now, NoAdvisories: true}, o)
 	return s
 }
 
@@ -649,7 +649,7 @@ var scenarios = map[string]scenario{
 		slow.receive("t", "last")
 		s.client("away", persistent).receive("t", "last")
 		synctest.Wait()
-		s.equal("discarded messages", s.Broker.Totals().Count(broker.ReasonExpiredDiscarded), 5)
+		s.equal("discarded messages", s.Broker.Totals().Count(master.ReasonExpiredDiscarded), 5)
 	}},
 	"expiry-after-sending": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 2, "t", persistent)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -20,7 +21,7 @@ import (
 
 // A SUBSCRIBE that changes the options of many subscriptions waits for the log only once.
 func TestRenewalsShareOneWait(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		var filters []wire.Filter
 		for i := range 20 {
 			filters = append(filters, wire.Filter{Topic: fmt.Sprint("t/", i), QoS: byte(i % 3)})
@@ -51,7 +52,7 @@ func TestRefusedUnsubscribeKeepsPacketIDs(t *testing.T) {
 	const topic = "sales/x"
 	var guard atomic.Pointer[access.Guard]
 	guard.Store(guardWith("sales"))
-	inCluster(t, "master", broker.Config{Access: guard.Load}, func(c *cluster) {
+	inCluster(t, "master", master.Config{Access: guard.Load}, func(c *cluster) {
 		connectIn := func(groups string) *recorder {
 			guard.Store(guardWith(groups))
 			c.Broker.AccessChanged()
@@ -83,7 +84,7 @@ func TestRefusedUnsubscribeKeepsPacketIDs(t *testing.T) {
 
 // An UNSUBACK of MQTT 3 has no failure code, so the client would believe that its queue has stopped collecting.
 func TestRefusedUnsubscribeIsNotConfirmed(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		c.virtual = true
 		for _, at := range []*solo.Edge{nil, c.a} {
 			p := c.login(at, "device", keepSession)
@@ -111,7 +112,7 @@ func TestRefusedUnsubscribeIsNotConfirmed(t *testing.T) {
 
 // A session that was resumed with an expiry interval of 0 stores its new subscriptions.
 func TestSessionResumedWithoutExpiryIsStored(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		c.record(mqtt5(60)).disconnect()
 		c.record(mqtt5(0)).request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1}))
 		c.failover()
@@ -124,7 +125,7 @@ func TestSessionResumedWithoutExpiryIsStored(t *testing.T) {
 // message, even if the subscription already exists.
 func TestRepeatedSubscribeGetsRetainedMessage(t *testing.T) {
 	subscribe := subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1, RetainHandling: 1})
-	afterEachBatch(t, "subscribe", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+	afterEachBatch(t, "subscribe", master.Config{}, func(c *cluster, interrupt func(*peer)) {
 		sender := c.login(nil, "sender")
 		sender.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("retained")})
 		sender.wantAck(wire.TypePuback)
@@ -140,7 +141,7 @@ func TestRepeatedSubscribeGetsRetainedMessage(t *testing.T) {
 // A refused SUBSCRIBE with Retain Handling 1 leaves no note for its retained messages.
 func TestRefusedSubscribeOwesNoRetainedMessage(t *testing.T) {
 	guard := guardWith("none")
-	inCluster(t, "master", broker.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
+	inCluster(t, "master", master.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
 		sender := c.login(nil, "sender", asUser("root"))
 		sender.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("retained")})
 		sender.wantAck(wire.TypePuback)
@@ -156,7 +157,7 @@ func TestRefusedSubscribeOwesNoRetainedMessage(t *testing.T) {
 // leaves no note.
 func TestEndedSubscriptionOwesNoRetainedMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		large := strings.Repeat("x", maxRetainedBytes*2/3)
 		topics := []string{"large/1", "large/2", "large/3", "large/4"}
 		sender, _ := login(t, address, "sender")
@@ -184,7 +185,7 @@ func TestEndedSubscriptionOwesNoRetainedMessage(t *testing.T) {
 // A client repeats its SUBSCRIBE, and a retained message is replaced while it waits. The replacement arrives last.
 func TestRenewedSubscriptionEndsWithLatestMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		large := strings.Repeat("x", maxRetainedBytes*2/3)
 		sender, _ := login(t, address, "sender")
 		retain := func(topic, payload string) {
@@ -215,7 +216,7 @@ func TestRenewedSubscriptionEndsWithLatestMessage(t *testing.T) {
 // A client repeats a SUBSCRIBE while it acknowledges nothing. Only a limited number of the requests wait, and their note ends.
 func TestRepeatedSubscribesMerge(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		large := strings.Repeat("x", maxRetainedBytes*2/3)
 		topics := []string{"large/1", "large/2", "large/3", "large/4"}
 		sender, _ := login(t, address, "sender")
@@ -253,7 +254,7 @@ func TestRepeatedSubscribesMerge(t *testing.T) {
 
 // A session that ends right after a QoS 2 PUBLISH leaves no note.
 func TestSessionEndsDuringPublish(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		device := c.record(mqtt5(60))
 		other := c.login(nil, "other", mqtt5(60))
 		other.subscribe(1, "t")
@@ -270,10 +271,10 @@ func TestSessionEndsDuringPublish(t *testing.T) {
 // A message that was routed before a stored subscription replaced a QoS 0 subscription still arrives.
 func TestReplacementDuringBlockedSend(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		small := broker.DefaultPolicy()
+		small := master.DefaultPolicy()
 		small.QueueMessages = 1
-		cfg := broker.Config{NoAdvisories: true}
-		cfg.Policies.Entries = []broker.Entry{{Kind: message.Topic, Pattern: "t", Policy: small}}
+		cfg := master.Config{NoAdvisories: true}
+		cfg.Policies.Entries = []master.Entry{{Kind: message.Topic, Pattern: "t", Policy: small}}
 		s := &fixture{T: t, v: wire.V5}
 		s.Node, s.address = serve(t, cfg, Options{})
 		slow, sub, pub := s.subscriber("slow", 1, "t", persistent), s.subscriber("sub", 0, "t", persistent), s.client("")
@@ -296,7 +297,7 @@ func TestReplacementDuringBlockedSend(t *testing.T) {
 func TestReplacementKeepsConcurrentMessages(t *testing.T) {
 	topic, queue := topicNamed("t"), message.Destination{Kind: message.Queue, Name: "q"}
 	for _, kind := range []string{"plain", "transacted", "scheduled", "moved"} {
-		inCluster(t, kind, broker.Config{}, func(c *cluster) {
+		inCluster(t, kind, master.Config{}, func(c *cluster) {
 			check := func(err error) {
 				if err != nil {
 					c.t.Error(err)
@@ -324,7 +325,7 @@ func TestReplacementKeepsConcurrentMessages(t *testing.T) {
 			case "moved":
 				m.Destination = queue
 				route()
-				route = func() { _, err := c.Broker.Move(c.t.Context(), "q", broker.Selection{}, topic); check(err) }
+				route = func() { _, err := c.Broker.Move(c.t.Context(), "q", master.Selection{}, topic); check(err) }
 			}
 			c.sendHeld(device.peer, subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1}))
 			synctest.Wait()
@@ -343,7 +344,7 @@ func TestReplacementKeepsConcurrentMessages(t *testing.T) {
 
 // A client that reads slowly keeps the backlog of a replaced subscription.
 func TestReplacementKeepsBacklog(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		for _, at := range []*solo.Edge{nil, c.a} {
 			p, sender := c.login(at, "device", mqtt5(60), startsClean), c.login(nil, "sender")
 			p.subscribe(0, "t/+")
@@ -365,7 +366,7 @@ func TestReplacementKeepsBacklog(t *testing.T) {
 
 // A transaction that commits after the SUBACK of a replacement stores its earlier messages for the subscription.
 func TestCommitAfterReplacementSurvivesFailover(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		check := func(err error) {
 			if err != nil {
 				c.t.Error(err)
@@ -389,7 +390,7 @@ func TestCommitAfterReplacementSurvivesFailover(t *testing.T) {
 
 // A clean start deletes the subscription that the replaced connection was creating.
 func TestCleanTakeoverDuringSubscribe(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		for _, at := range []*solo.Edge{nil, c.a} {
 			c.via = at
 			old := c.record(mqtt5(60))
@@ -414,7 +415,7 @@ func TestCleanStartEndsAHugeSession(t *testing.T) {
 		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "a", asOwner, func(c *connection) {
 			for id := range uint16(50_500) {
 				_ = c.bc.Note("a", session.ReceivedNote(id+1, 0), nil)
@@ -434,7 +435,7 @@ func TestCleanStartEndsAHugeSession(t *testing.T) {
 // The path separator would split the client id or the QoS in a queue's name, so that no virtual topic feeds the queue.
 func TestPathSeparatorInAClientID(t *testing.T) {
 	for _, separator := range []string{"/", "_", ":"} {
-		inCluster(t, separator, broker.Config{Virtual: broker.Virtual{PathSeparators: separator}}, func(c *cluster) {
+		inCluster(t, separator, master.Config{Virtual: master.Virtual{PathSeparators: separator}}, func(c *cluster) {
 			p := c.login(c.a, "hall.2", keepSession)
 			p.subscribe(1, "door")
 			p.disconnect()
@@ -463,7 +464,7 @@ func TestPathSeparatorInAClientID(t *testing.T) {
 // A queue whose topic the path separator has converted still belongs to its filter after a reconnect.
 func TestPathSeparatorInAFilter(t *testing.T) {
 	for filter, topic := range map[string]string{"v1.0": "v1/0", "a.. b": "a/b"} {
-		inCluster(t, filter, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, filter, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			p, sender := c.login(c.a, "hall", keepSession), c.login(nil, "sender")
 			p.subscribe(1, filter)
@@ -485,7 +486,7 @@ func TestPathSeparatorInAFilter(t *testing.T) {
 // Two filters that the path separator converts to one topic keep their own queues.
 func TestTwoSpellingsOfAFilter(t *testing.T) {
 	for _, filters := range [][]string{{"a.b", "a/b"}, {"a/b", "a.b"}, {"a.b", "a..b"}} {
-		inCluster(t, strings.Join(filters, " "), broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, strings.Join(filters, " "), master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			p := c.login(c.a, "hall", keepSession)
 			p.subscribe(1, filters[0])
@@ -514,7 +515,7 @@ func TestSpellingsKeepEachOthersMessages(t *testing.T) {
 		"lowered QoS":      {{Topic: "a/b", QoS: 1}, {Topic: "a/b"}},
 		"raised QoS":       {{Topic: "a/b", QoS: 1}, {Topic: "a/b", QoS: 2}},
 	} {
-		inCluster(t, name, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, name, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			r := c.record(mqtt5(60))
 			for _, f := range append([]wire.Filter{{Topic: "a.b", QoS: 1}}, others...) {
@@ -542,7 +543,7 @@ func TestSpellingsKeepEachOthersMessages(t *testing.T) {
 func TestSpellingsKeepTheirQueues(t *testing.T) {
 	lowered, other := wire.Filter{Topic: "a.b", QoS: 1}, wire.Filter{Topic: "a/b", QoS: 1}
 	for _, filters := range [][]wire.Filter{{lowered, other}, {other, lowered}} {
-		inCluster(t, filters[0].Topic, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, filters[0].Topic, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			r := c.record(mqtt5(60))
 			r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "a.b", QoS: 2}}})
@@ -566,7 +567,7 @@ func TestResumedSpellingKeepsItsBacklog(t *testing.T) {
 		"a.b":  {{Topic: "a..b", QoS: 2}, {Topic: "a...b", QoS: 1}},
 		"a..b": {{Topic: "a/b"}, {Topic: "a..b"}},
 	} {
-		inCluster(t, first, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, first, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			r := c.record(mqtt5(60))
 			r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: first, QoS: 2}}})
@@ -586,7 +587,7 @@ func TestResumedSpellingKeepsItsBacklog(t *testing.T) {
 
 // The cost of a request does not depend on the session's other filters.
 func TestSpellingsAmongManyFilters(t *testing.T) {
-	inCluster(t, "allocations", broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+	inCluster(t, "allocations", master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 		c.virtual = true
 		r := c.record(mqtt5(60))
 		filters := make([]wire.Filter, 200)

@@ -28,7 +28,7 @@ const (
 
 // A Keeper is a broker that stores sessions.
 type Keeper interface {
-	Broker
+	broker.Broker
 	// Noted returns the session notes that begin with prefix, by client ID.
 	Noted(prefix string) map[string][]string
 	// HasClient reports whether a client is connected.
@@ -228,7 +228,7 @@ const (
 
 // asClient calls do with an internal connection that acts for an offline client. It does nothing if
 // the client has reconnected.
-func asClient(ctx context.Context, b Broker, o Options, client string, as authority, do func(*connection)) {
+func asClient(ctx context.Context, b broker.Broker, o Options, client string, as authority, do func(*connection)) {
 	conn, other := net.Pipe()
 	defer other.Close()
 	c := newConnection(ctx, conn, b, o)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -60,7 +61,7 @@ func TestSessionsOfTheLastMaster(t *testing.T) {
 			{"three", keepSession, time.Hour, 30 * time.Minute, true},
 			{"three", keepSession, time.Hour, 2 * time.Hour, false},
 		} {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			startExchange(t, address, c.client, c.change)
 			n.Failover()
 			login(t, address, "other", keepSession) // the login waits until the stored sessions are loaded
@@ -76,7 +77,7 @@ func TestSessionsOfTheLastMaster(t *testing.T) {
 // clients that have been offline longest are evicted.
 func TestUnfinishedExchanges(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		for i := range 10 {
 			startExchange(t, address, fmt.Sprint("client", i), keepSession)
 		}
@@ -95,7 +96,7 @@ func TestUnfinishedExchanges(t *testing.T) {
 }
 
 // squatted is a broker at which other protocols use the names of all shared subscriptions as client ids.
-type squatted struct{ *broker.Broker }
+type squatted struct{ *master.Broker }
 
 func (b squatted) HasClient(id string) bool {
 	return strings.HasPrefix(id, sharePrefix) || b.Broker.HasClient(id)
@@ -105,7 +106,7 @@ func (b squatted) HasClient(id string) bool {
 // not reconnect after a failover.
 func TestAbandonedSharedSubscription(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		for _, group := range []string{"gone", "back"} {
 			p, _ := login(t, address, group, mqtt5(0))
 			p.subscribe(1, "$share/"+group+"/t")
@@ -128,7 +129,7 @@ func TestAbandonedSharedSubscription(t *testing.T) {
 // even if it is offline during every sweep.
 func TestShortConnectionsKeepSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		now := time.Now()
 		s := newSweeper(n.Broker, Options{Abandoned: time.Hour, Now: func() time.Time { return now }})
 		for visit := range 4 {
@@ -155,7 +156,7 @@ func TestShortConnectionsKeepSession(t *testing.T) {
 // if a failover ends the connection.
 func TestShortenedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		device, _ := login(t, address, "device", mqtt5(60))
 		device.subscribe(1, "t")
 		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
@@ -175,7 +176,7 @@ func TestShortenedSession(t *testing.T) {
 // TestEmptySessions checks the limit on offline sessions without subscriptions.
 func TestEmptySessions(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		for i := range 10 {
 			p, _ := login(t, address, fmt.Sprint("client", i), keepSession)
 			p.sync()
@@ -205,7 +206,7 @@ func (k visitedKeeper) Noted(prefix string) map[string][]string {
 
 // A connection during a sweep restarts the expiry interval, even if its end is not stored.
 func TestConnectionDuringSweepKeepsSession(t *testing.T) {
-	inCluster(t, "edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "edge", master.Config{}, func(c *cluster) {
 		c.login(nil, "device", mqtt5(60)).subscribe(1, "t")
 		c.Crash()
 		synctest.Wait()
@@ -226,7 +227,7 @@ func TestConnectionDuringSweepKeepsSession(t *testing.T) {
 
 // The last member leaves a shared subscription while another one joins. The sweeper still finds the subscription.
 func TestSharedSubscriptionChangesItsOnlyMember(t *testing.T) {
-	inCluster(t, "edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "edge", master.Config{}, func(c *cluster) {
 		leaving, joining := c.login(nil, "leaving"), c.login(c.a, "joining")
 		leaving.subscribe(1, "$share/g/t")
 		c.sendHeld(joining, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "$share/g/new"}, {Topic: "$share/g/t"}}})
@@ -246,7 +247,7 @@ func TestAbandonedSessionEndsWithItsMessages(t *testing.T) {
 	const timeout = 2 * time.Second
 	for _, filter := range []string{"t", "$share/g/t"} {
 		logged := new(bytes.Buffer)
-		inCluster(t, filter, broker.Config{IdleDurables: timeout, Logger: slog.New(slog.NewTextHandler(logged, nil))}, func(c *cluster) {
+		inCluster(t, filter, master.Config{IdleDurables: timeout, Logger: slog.New(slog.NewTextHandler(logged, nil))}, func(c *cluster) {
 			go ExpireSessions(c.t.Context(), c.Broker, Options{Abandoned: timeout})
 			p := c.login(c.a, "device", keepSession)
 			p.subscribe(1, filter)
@@ -267,7 +268,7 @@ func TestAbandonedSessionEndsWithItsMessages(t *testing.T) {
 }
 
 func TestAbandonedSessionLeavesAQueueThatItNeverHad(t *testing.T) {
-	inCluster(t, "queue", broker.Config{}, func(c *cluster) {
+	inCluster(t, "queue", master.Config{}, func(c *cluster) {
 		go ExpireSessions(c.t.Context(), c.Broker, Options{Abandoned: time.Second})
 		c.login(c.a, "device", keepSession).Close()
 		synctest.Wait()
@@ -299,7 +300,7 @@ func TestMoveNeedsALastingSubscription(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			solo.Test(t, func(t *testing.T) {
-				n, address := serve(t, broker.Config{}, Options{})
+				n, address := serve(t, master.Config{}, Options{})
 				device, _ := login(t, address, "device", mqtt5(c.expiry))
 				if device.subscribe(1, c.filter); !c.connected {
 					device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
@@ -313,7 +314,7 @@ func TestMoveNeedsALastingSubscription(t *testing.T) {
 					t.Fatal(err)
 				}
 				pass(2 * time.Second)
-				if moved, err := n.Broker.Move(t.Context(), "q", broker.Selection{}, message.Topics(c.topic)); (moved.Done == 1) != c.kept || moved.Done+moved.Left != 1 {
+				if moved, err := n.Broker.Move(t.Context(), "q", master.Selection{}, message.Topics(c.topic)); (moved.Done == 1) != c.kept || moved.Done+moved.Left != 1 {
 					t.Errorf("Move = %+v, %v", moved, err)
 				}
 			})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -25,7 +26,7 @@ func startsClean(c *wire.Connect) { c.Clean = true }
 // afterEachBatch runs a test once for each batch of a change. The test holds the log, lets a client
 // request the change, and calls interrupt. That call commits one more batch than in the previous
 // run, and then replaces the master.
-func afterEachBatch(t *testing.T, name string, cfg broker.Config, test func(c *cluster, interrupt func(*peer))) {
+func afterEachBatch(t *testing.T, name string, cfg master.Config, test func(c *cluster, interrupt func(*peer))) {
 	for batches, more := 0, true; more && !t.Failed(); batches++ {
 		more = false
 		inCluster(t, fmt.Sprint(name, " after ", batches), cfg, func(c *cluster) {
@@ -81,7 +82,7 @@ func (c *cluster) wantAllExpired() {
 // An unfinished QoS 2 exchange ends with a clean start, even if a failover follows the CONNACK.
 // Otherwise a new message with the same identifier and payload would be dropped as a duplicate.
 func TestCleanStartWithoutSubscriptions(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
 		p.wantAck(wire.TypePubrec)
@@ -100,7 +101,7 @@ func TestCleanStartWithoutSubscriptions(t *testing.T) {
 // session's notes stay without growing, also after a clean start, until the deletion succeeds.
 func TestDeletionOfSessionIsRetried(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
+		n, address := serve(t, master.Config{}, Options{VirtualTopics: true})
 		p, _ := login(t, address, "device", mqtt5(60))
 		p.subscribe(1, "t")
 		p.disconnect()
@@ -162,7 +163,7 @@ func (c *cluster) wantOneSubscriptionNote() {
 
 // A QoS 0 subscription survives an interrupted change of its options, and the latest stored options apply.
 func TestInterruptedRenewalKeepsSubscription(t *testing.T) {
-	cfg := broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{UserSubscriptions: limits.PerUser{Default: 2}}}}
+	cfg := master.Config{Limits: master.Limits{Quotas: &limits.Quotas{UserSubscriptions: limits.PerUser{Default: 2}}}}
 	afterEachBatch(t, "renewal", cfg, func(c *cluster, interrupt func(*peer)) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.subscribe(0, "t")
@@ -182,7 +183,7 @@ func TestInterruptedRenewalKeepsSubscription(t *testing.T) {
 // A filter that occurs twice in a SUBSCRIBE leaves one note. A second note would restart the
 // subscription after an UNSUBSCRIBE.
 func TestRenewalOfUncommittedSubscription(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		p := c.login(nil, "device", mqtt5(60))
 		c.sendHeld(p, subscribeWithID(7, wire.Filter{Topic: "t"}, wire.Filter{Topic: "t", AsPublished: true}))
 		synctest.Wait()
@@ -196,7 +197,7 @@ func TestRenewalOfUncommittedSubscription(t *testing.T) {
 // does not allow both subscriptions at once.
 func TestInterruptedReplacementKeepsSubscription(t *testing.T) {
 	for name, quotas := range map[string]*limits.Quotas{"one at a time": {Consumers: 1}, "refused": {Durables: 1}} {
-		afterEachBatch(t, name, broker.Config{Limits: broker.Limits{Quotas: quotas}}, func(c *cluster, interrupt func(*peer)) {
+		afterEachBatch(t, name, master.Config{Limits: master.Limits{Quotas: quotas}}, func(c *cluster, interrupt func(*peer)) {
 			if name == "refused" {
 				c.login(nil, "member", mqtt5(0)).subscribe(1, "$share/other/u")
 			}
@@ -214,7 +215,7 @@ func TestInterruptedReplacementKeepsSubscription(t *testing.T) {
 // A subscription that survives an interrupted UNSUBSCRIBE keeps its packet identifiers. Otherwise
 // the client could not detect that a QoS 2 message is a duplicate.
 func TestInterruptedUnsubscribeKeepsPacketIDs(t *testing.T) {
-	afterEachBatch(t, "unsubscribe", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+	afterEachBatch(t, "unsubscribe", master.Config{}, func(c *cluster, interrupt func(*peer)) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.subscribe(2, "first", "t")
 		p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"first"}}) // frees the first range of identifiers
@@ -237,7 +238,7 @@ func TestInterruptedUnsubscribeKeepsPacketIDs(t *testing.T) {
 // subscription keeps its messages for that client when the other members leave.
 func TestInterruptedJoinIsCompleted(t *testing.T) {
 	const filter = "$share/g/t"
-	afterEachBatch(t, "join", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+	afterEachBatch(t, "join", master.Config{}, func(c *cluster, interrupt func(*peer)) {
 		interrupt(c.sendHeld(c.login(nil, "device", mqtt5(60)), &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: filter, QoS: 1}}}))
 		p := c.resumeDevice()
 		p.subscribe(1, filter)
@@ -254,7 +255,7 @@ func TestInterruptedJoinIsCompleted(t *testing.T) {
 // A refused member leaves no note in the shared subscription. Such a note would keep the
 // subscription for ever.
 func TestInterruptedRefusalOfMemberExpires(t *testing.T) {
-	afterEachBatch(t, "refusal", broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{Consumers: 1}}}, func(c *cluster, interrupt func(*peer)) {
+	afterEachBatch(t, "refusal", master.Config{Limits: master.Limits{Quotas: &limits.Quotas{Consumers: 1}}}, func(c *cluster, interrupt func(*peer)) {
 		c.login(nil, "other").subscribe(0, "u")
 		interrupt(c.sendHeld(c.login(nil, "device", mqtt5(60)), &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "$share/g/t", QoS: 1}}}))
 		c.wantAllExpired()
@@ -265,7 +266,7 @@ func TestInterruptedRefusalOfMemberExpires(t *testing.T) {
 // interval of the previous CONNECT.
 func TestInterruptedResumeKeepsExtendedExpiry(t *testing.T) {
 	const day = 24 * 60 * 60
-	afterEachBatch(t, "resume", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+	afterEachBatch(t, "resume", master.Config{}, func(c *cluster, interrupt func(*peer)) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.subscribe(1, "t")
 		p.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: (&wire.Properties{SessionExpiry: day}).Set(wire.SessionExpiry)})
@@ -283,7 +284,7 @@ func TestInterruptedResumeKeepsExtendedExpiry(t *testing.T) {
 // A session may have two durable subscriptions with the same filter, for example after a refused
 // deletion. Both end with the session.
 func TestSubscriptionsWithSameFilterExpire(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.subscribe(1, "t")
 		p.disconnect()
@@ -328,7 +329,7 @@ func TestSweepKeepsSessionOfRecentClient(t *testing.T) {
 		"empty session":       {earlier: 3600, filter: "t"},
 		"shared subscription": {filter: "$share/g/t", idle: session.SharedGrace, limit: maxOfflineNotes},
 	} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			if p := c.login(nil, "device", mqtt5(test.earlier)); test.earlier == 0 {
 				p.subscribe(1, test.filter)
 			}
@@ -373,7 +374,7 @@ func TestSubscriptionThatFailsToResume(t *testing.T) {
 		connect := func(c *cluster) *recorder { return c.record(mqtt5(60), asUser("ann")) }
 		run := func(name string, test func(c *cluster, device *recorder)) {
 			guard.Store(guardWith("sales"))
-			inCluster(t, fmt.Sprint(name, " ", sub.Topic, " ", sub.QoS), broker.Config{Access: guard.Load}, func(c *cluster) {
+			inCluster(t, fmt.Sprint(name, " ", sub.Topic, " ", sub.QoS), master.Config{Access: guard.Load}, func(c *cluster) {
 				device := connect(c)
 				device.request(subscribeWithID(7, sub))
 				device.disconnect()

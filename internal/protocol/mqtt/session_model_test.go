@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -122,7 +122,7 @@ func TestInterruptedSessionOperations(t *testing.T) {
 					continue
 				}
 				if len(start.subs) > 0 || op.filter == "" || op.filter == "new" {
-					inCluster(t, op.name, broker.Config{}, func(c *cluster) { c.interruptEverywhere(start, op) })
+					inCluster(t, op.name, master.Config{}, func(c *cluster) { c.interruptEverywhere(start, op) })
 				}
 			}
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -30,7 +31,7 @@ type guardedNode struct {
 func serveGuarded(t *testing.T, o Options) *guardedNode {
 	g := &guardedNode{t: t, options: o}
 	g.guard.Store(guardWith("sales"))
-	g.Node, g.address = serve(t, broker.Config{Access: g.guard.Load, NoAdvisories: true}, o)
+	g.Node, g.address = serve(t, master.Config{Access: g.guard.Load, NoAdvisories: true}, o)
 	return g
 }
 
@@ -94,7 +95,7 @@ func (g *guardedNode) failover() {
 
 // stored counts the subscriptions and queues that hold messages for the client "till".
 func (g *guardedNode) stored() int {
-	return durables(g.Node, "till") + durables(g.Node, "$share/g") + len(slices.DeleteFunc(g.Broker.Destinations(), func(d broker.DestinationStats) bool {
+	return durables(g.Node, "till") + durables(g.Node, "$share/g") + len(slices.DeleteFunc(g.Broker.Destinations(), func(d master.DestinationStats) bool {
 		return d.Destination.Kind != message.Queue
 	}))
 }
@@ -212,7 +213,7 @@ func TestWillHasCurrentPermissions(t *testing.T) {
 func TestSessionOwnerOnOtherProtocols(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		g := serveGuarded(t, Options{})
-		connect := func(user string) (*broker.Conn, error) {
+		connect := func(user string) (broker.Conn, error) {
 			return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, solo.Idle{})
 		}
 		g.visit("ann", 60, 1, "sales/#")
@@ -264,7 +265,7 @@ func TestUsersWithoutAdminAcrossFailover(t *testing.T) {
 		users.Add("panel", "pw", "viewers")
 		guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
 			{Kind: access.Topic, Pattern: ">", Read: []string{"admins", "viewers"}, Write: []string{"devices"}, Admin: []string{"admins"}}}}}
-		n, address := serve(t, broker.Config{Access: func() *access.Guard { return guard }}, Options{})
+		n, address := serve(t, master.Config{Access: func() *access.Guard { return guard }}, Options{})
 		if err := n.Broker.Create(t.Context(), topicNamed("home.door")); err != nil {
 			t.Fatal(err)
 		}
@@ -375,8 +376,8 @@ func TestSessionCreatesNoQueueWithoutAdmin(t *testing.T) {
 		users := access.NewUsers()
 		users.Add("door", "pw", "devices")
 		guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{{Kind: access.Queue, Pattern: "Consumer.>", Read: []string{"devices"}}}}}
-		cfg := broker.Config{Access: func() *access.Guard { return guard }, NoAdvisories: true}
-		cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "Orders.>", Prefix: "Consumer.*.*."}}
+		cfg := master.Config{Access: func() *access.Guard { return guard }, NoAdvisories: true}
+		cfg.Virtual.Topics = []master.VirtualTopic{{Name: "Orders.>", Prefix: "Consumer.*.*."}}
 		n, address := serve(t, cfg, Options{VirtualTopics: true})
 		p, _ := login(t, address, "till", keepSession, asUser("door"))
 		p.subscribe(1, "#")
@@ -392,7 +393,7 @@ func TestSessionCreatesNoQueueWithoutAdmin(t *testing.T) {
 func TestDefaultStrategyIgnoresQueues(t *testing.T) {
 	guard, both := guardWith("sales"), []string{"sales", "none"}
 	guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: ">", Read: both, Write: both, Admin: both})
-	inCluster(t, "", broker.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
+	inCluster(t, "", master.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
 		ann := c.login(c.a, "till", keepSession, asUser("ann"))
 		ann.subscribe(1, "sales/x")
 		ann.Close()
@@ -420,7 +421,7 @@ func TestUnsubscribeCoversAllSubscriptionsOfAFilter(t *testing.T) {
 	for name, code := range map[string]wire.Code{"allowed": wire.Success, "refused": wire.NotAuthorized} {
 		var guard atomic.Pointer[access.Guard]
 		guard.Store(guardWith("sales"))
-		inCluster(t, name, broker.Config{Access: guard.Load}, func(c *cluster) {
+		inCluster(t, name, master.Config{Access: guard.Load}, func(c *cluster) {
 			ann, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw", Protocol: "mqtt"}, solo.Idle{})
 			for qos := 1; qos <= 2 && err == nil; qos++ {
 				_, err = ann.Subscribe(broker.Spec{Destination: topicNamed("sales.x"), DurableName: qosNames[qos] + ":sales/x"})
@@ -450,7 +451,7 @@ func TestImportedBacklogSurvivesAnotherUser(t *testing.T) {
 	guard := guardWith("sales")
 	for name, virtual := range map[string]bool{"durable": false, "queue": true} {
 		for when, early := range map[string]bool{" before the import": true, " after the import": false} {
-			inCluster(t, name+when, broker.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
+			inCluster(t, name+when, master.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
 				visit := func(changes ...func(*wire.Connect)) bool {
 					p := c.begin(c.a, "till", append(changes, asUser("eve"))...)
 					defer synctest.Wait()
@@ -489,7 +490,7 @@ func TestImportedBacklogSurvivesAnotherUser(t *testing.T) {
 
 // A migration omits the subscriptions with QoS 0, so the client must not take its session for complete.
 func TestImportedSessionIsNotReportedAsPresent(t *testing.T) {
-	inCluster(t, "durable", broker.Config{}, func(c *cluster) {
+	inCluster(t, "durable", master.Config{}, func(c *cluster) {
 		mover, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till"}, solo.Idle{})
 		if to := (strategy{}).target("till", "sales/x", 1, true); err == nil {
 			_, err = mover.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable})
@@ -567,7 +568,7 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 		g, guard := &guardedNode{t: t}, guardWith("sales")
 		guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "in.>", Write: []string{"none"}})
 		g.guard.Store(guard)
-		g.Node, g.address = serve(t, broker.Config{Access: g.guard.Load, NoAdvisories: true, Limits: broker.Limits{Quotas: &limits.Quotas{UnusedTopics: 8}}}, Options{})
+		g.Node, g.address = serve(t, master.Config{Access: g.guard.Load, NoAdvisories: true, Limits: master.Limits{Quotas: &limits.Quotas{UnusedTopics: 8}}}, Options{})
 		root, _ := login(t, g.address, "root", asUser("root"))
 		root.publish("in/t", "creates the topic")
 		root.publish("in/will", "creates the topic")
@@ -605,7 +606,7 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 func TestOwnWillDoesNotLockItsUserOut(t *testing.T) {
 	g := guardWith("sales")
 	g.Permissions.Entries = append(g.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "status", Write: []string{"sales"}, Admin: []string{"sales"}})
-	inCluster(t, "master", broker.Config{Access: func() *access.Guard { return g }}, func(c *cluster) {
+	inCluster(t, "master", master.Config{Access: func() *access.Guard { return g }}, func(c *cluster) {
 		c.login(nil, "loader", asUser("ann")).disconnect()
 		bc, err := c.Broker.Connect(broker.ConnInfo{ID: "first", ClientID: "till", User: "ann", Password: "pw"}, new(connection))
 		if err != nil {

@@ -7,16 +7,17 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func withPriorities(t *testing.T, test func(c *cluster, send func(i int, priority uint8))) {
-	policy := broker.DefaultPolicy()
+	policy := master.DefaultPolicy()
 	policy.Prioritized = true
-	var cfg broker.Config
-	cfg.Policies.Entries = []broker.Entry{{Kind: message.Topic, Pattern: "t", Policy: policy}}
+	var cfg master.Config
+	cfg.Policies.Entries = []master.Entry{{Kind: message.Topic, Pattern: "t", Policy: policy}}
 	inCluster(t, "master", cfg, func(c *cluster) {
 		sender, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 		if err != nil {
@@ -150,7 +151,7 @@ func TestLatePubrecDuplicatesNothing(t *testing.T) {
 // A SUBSCRIBE takes the last place below a limit, and the edge repeats it because the answer is lost.
 func TestRepeatedSubscribeAtTheLimit(t *testing.T) {
 	for qos := range byte(2) {
-		inCluster(t, fmt.Sprint("QoS ", qos), broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, func(c *cluster) {
+		inCluster(t, fmt.Sprint("QoS ", qos), master.Config{Limits: master.Limits{Quotas: &limits.Quotas{Durables: 1}}}, func(c *cluster) {
 			p := c.login(c.a, "device", mqtt5(60))
 			synctest.Wait()
 			c.a.LoseAnswers()
@@ -173,7 +174,7 @@ func TestRepeatedSubscribeAtTheLimit(t *testing.T) {
 
 // A wildcard subscription to virtual topics resumes its QoS 2 exchanges.
 func TestVirtualWildcardResumesExchanges(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		c.virtual = true
 		p, sender := c.login(nil, "device", keepSession), c.login(nil, "sender")
 		p.subscribe(2, "t/#", "t/other")

@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func TestPublishAndSubscribe(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "s")
 		if codes := sub.subscribe(1, "a/+", "b/#"); !slices.Equal(codes, []wire.Code{1, 1}) {
 			t.Fatalf("codes %v", codes)
@@ -43,7 +43,7 @@ func TestPublishAndSubscribe(t *testing.T) {
 // failover.
 func TestPersistentSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, ack := login(t, address, "device", keepSession)
 		if ack.Present {
 			t.Error("Session Present is true for a new session")
@@ -75,7 +75,7 @@ func TestPersistentSession(t *testing.T) {
 // Session Present promises.
 func TestQoS0SubscriptionPersists(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		for _, change := range []func(*wire.Connect){keepSession, mqtt5(60)} {
 			sub, _ := login(t, address, "device", change)
 			sub.subscribe(0, "t", "dropped")
@@ -99,7 +99,7 @@ func TestQoS0SubscriptionPersists(t *testing.T) {
 // TestWill checks that the will is published unless the client sends DISCONNECT.
 func TestWill(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "s")
 		sub.subscribe(1, "wills/#")
 		will := func(topic string) func(*wire.Connect) {
@@ -124,7 +124,7 @@ func TestWill(t *testing.T) {
 // of the client's next connection.
 func TestWillPrecedesReconnect(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "s")
 		sub.subscribe(1, "status")
 		offline := func(c *wire.Connect) {
@@ -149,7 +149,7 @@ func TestWillPrecedesReconnect(t *testing.T) {
 // the client connects to the next master.
 func TestNoWillOnServerShutdown(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "s")
 		sub.subscribe(1, "wills/#")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -169,7 +169,7 @@ func TestNoWillOnServerShutdown(t *testing.T) {
 // as in ActiveMQ [MQTT-3.1.4-2].
 func TestSameClient(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		first, _ := login(t, address, "twin")
 		second, _ := login(t, address, "twin")
 		first.wantEnd()
@@ -180,7 +180,7 @@ func TestSameClient(t *testing.T) {
 // TestRefused checks packets that must close the connection.
 func TestRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		for name, packets := range map[string][]wire.Packet{
 			"no login":                             {&wire.Ping{Kind: wire.TypePingreq}},
 			"two logins":                           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Connect{Version: wire.V311, Clean: true}},
@@ -218,7 +218,7 @@ func (p *peer) awaitRetained() {
 func TestUnacknowledgedRetained(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for qos := byte(1); qos <= 2; qos++ {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			pub, _ := login(t, address, "pub")
 			pub.send(&wire.Publish{Topic: "state/door", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
 			pub.wantAck(wire.TypePubrec)
@@ -253,7 +253,7 @@ func TestUnacknowledgedRetained(t *testing.T) {
 // identifier.
 func TestRetainedReleaseIsRepeated(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		pub, _ := login(t, address, "pub")
 		pub.send(&wire.Publish{Topic: "state", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
 		pub.wantAck(wire.TypePubrec)
@@ -282,7 +282,7 @@ func TestRetainedReleaseIsRepeated(t *testing.T) {
 // for each topic that a client publishes to.
 func TestNoProducerAdvisoryPerTopic(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		pub, _ := login(t, address, "pub")
 		sub, _ := login(t, address, "sub")
 		sub.subscribe(1, "#")
@@ -301,7 +301,7 @@ func TestNoProducerAdvisoryPerTopic(t *testing.T) {
 // only after it is committed, and that an immediate UNSUBSCRIBE removes it permanently.
 func TestSubackWaitsForTheLog(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(0, "first")
 		n.Hold(true, false)
@@ -320,7 +320,7 @@ func TestSubackWaitsForTheLog(t *testing.T) {
 // subscription.
 func TestRefusedSubscription(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{MaxConsumers: 1})
+		_, address := serve(t, master.Config{}, Options{MaxConsumers: 1})
 		sub, _ := login(t, address, "sub", keepSession)
 		if codes := sub.subscribe(0, "wanted", "more"); !slices.Equal(codes, []wire.Code{0, wire.SubscribeFailed}) {
 			t.Fatalf("codes %v", codes)
@@ -339,7 +339,7 @@ func TestRefusedSubscription(t *testing.T) {
 // messages, and that the new QoS persists.
 func TestChangedQoS(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
+		n, address := serve(t, master.Config{}, Options{Prefetch: 1})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(1, "t")
 		sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
@@ -377,7 +377,7 @@ func TestChangedQoS(t *testing.T) {
 func TestBridge(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for qos, v := range []wire.Version{wire.V31, wire.V311} {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			asBridge := func(c *wire.Connect) { c.Version, c.Bridge, c.Clean = v, true, false }
 			bridge, _ := login(t, address, "bridge", asBridge)
 			bridge.subscribe(byte(qos), "t/#")
@@ -398,7 +398,7 @@ func TestBridge(t *testing.T) {
 // Mosquitto closes the connection at the 21st QoS 2 message in flight.
 func TestBridgeWindow(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		bridge, _ := login(t, address, "bridge", func(c *wire.Connect) { c.Version, c.Bridge, c.Clean = wire.V311, true, false })
 		bridge.subscribe(2, "t")
 		other, _ := login(t, address, "other")
@@ -419,7 +419,7 @@ func TestBridgeWindow(t *testing.T) {
 }
 
 func TestSharedSubscriptionInMQTT3(t *testing.T) {
-	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master and edge", master.Config{}, func(c *cluster) {
 		a, b, sender := c.login(nil, "a"), c.login(c.a, "b", keepSession), c.login(nil, "sender")
 		a.subscribe(1, "$share/g/t")
 		b.subscribe(1, "$share/g/t")
@@ -444,7 +444,7 @@ func TestSharedSubscriptionInMQTT3(t *testing.T) {
 // Such a client would share the names of its queues with the client site/till.
 func TestClientIDWithADotLeaderIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := dial(t, address, wire.V311)
 		p.send(&wire.Connect{Version: wire.V311, ClientID: "site" + dotLeader + "till"})
 		if code := want[*wire.Connack](p).Code; code != wire.RefusedIdentifier {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 )
 
@@ -12,7 +12,7 @@ import (
 // survives, a new message with the same identifier and payload must not be dropped as a duplicate.
 func TestReleaseInSessionResumedWithoutExpiry(t *testing.T) {
 	for name, end := range map[string]func(*cluster){"failover": (*cluster).failover, "takeover": func(*cluster) {}} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			device := c.record(mqtt5(60))
 			device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1}))
 			device.disconnect()
@@ -39,7 +39,7 @@ func TestReleaseInSessionResumedWithoutExpiry(t *testing.T) {
 // A client with an expiry interval of 0 repeats a QoS 2 message if it finds its session after a
 // failover. The message must not be delivered twice.
 func TestPublishInSessionResumedWithoutExpiry(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+	inCluster(t, "master", master.Config{}, func(c *cluster) {
 		device := c.record(mqtt5(60))
 		device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1}))
 		device.disconnect()
@@ -62,7 +62,7 @@ func TestPublishInSessionResumedWithoutExpiry(t *testing.T) {
 // An interrupted UNSUBSCRIBE may leave a subscription without its queue. A connection with an expiry
 // interval of 0 creates no new queue, and must still complete the subscription's QoS 2 exchange.
 func TestExchangeWithoutQueueInSessionResumedWithoutExpiry(t *testing.T) {
-	afterEachBatch(t, "unsubscribe", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+	afterEachBatch(t, "unsubscribe", master.Config{}, func(c *cluster, interrupt func(*peer)) {
 		p := c.login(nil, "device", mqtt5(60))
 		p.subscribe(2, "t")
 		sender := c.login(nil, "sender")
@@ -85,7 +85,7 @@ func TestExchangeWithoutQueueInSessionResumedWithoutExpiry(t *testing.T) {
 // interval of 0.
 func TestUnsubscribeInSessionResumedWithoutExpiry(t *testing.T) {
 	for name, qos := range map[string]byte{"QoS 0": 0, "QoS 1": 1} {
-		afterEachBatch(t, name, broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+		afterEachBatch(t, name, master.Config{}, func(c *cluster, interrupt func(*peer)) {
 			device := c.record(mqtt5(60))
 			device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: qos}))
 			device.disconnect()

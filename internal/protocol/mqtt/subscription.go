@@ -51,7 +51,7 @@ type subscription struct {
 
 	// calls serializes Settle and Close, which the broker does not allow concurrently.
 	calls sync.Mutex
-	sub   *broker.Subscription // nil while the subscription has no consumer
+	sub   broker.Subscription // nil while the subscription has no consumer
 }
 
 // live reports whether s is a non-durable topic subscription. Such a subscription receives exactly

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -15,7 +16,7 @@ import (
 func TestSharedSubscriptionKeepsItsBacklogAcrossStrategies(t *testing.T) {
 	const filter = "$share/g/t"
 	for _, virtual := range []bool{false, true} {
-		inCluster(t, fmt.Sprint("virtual ", virtual), broker.Config{}, func(c *cluster) {
+		inCluster(t, fmt.Sprint("virtual ", virtual), master.Config{}, func(c *cluster) {
 			login := func(virtual bool, client string) *peer {
 				c.virtual = virtual
 				p := c.login(c.a, client, keepSession)
@@ -62,7 +63,7 @@ func TestSharedSubscriptionKeepsItsBacklogAcrossStrategies(t *testing.T) {
 
 func TestSessionFollowsItsConnectorToVirtualTopics(t *testing.T) {
 	for _, filter := range []string{"t", "+", "#"} {
-		inCluster(t, filter, broker.Config{NoAdvisories: true}, func(c *cluster) {
+		inCluster(t, filter, master.Config{NoAdvisories: true}, func(c *cluster) {
 			device := c.login(c.a, "device", keepSession)
 			device.subscribe(1, filter)
 			for range 2 {
@@ -92,7 +93,7 @@ func TestSessionFollowsItsConnectorToVirtualTopics(t *testing.T) {
 
 // The durable subscription is created with No Local, which the client then turns off.
 func TestBacklogKeepsItsOptionsAcrossStrategies(t *testing.T) {
-	inCluster(t, "", broker.Config{}, func(c *cluster) {
+	inCluster(t, "", master.Config{}, func(c *cluster) {
 		device := c.login(c.a, "device", mqtt5(60))
 		for _, noLocal := range []bool{true, false} {
 			device.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: noLocal}},
@@ -112,7 +113,7 @@ func TestBacklogKeepsItsOptionsAcrossStrategies(t *testing.T) {
 
 // The name of a durable subscription has the first QoS, which the client has changed since.
 func TestBacklogKeepsItsQoSAcrossStrategies(t *testing.T) {
-	inCluster(t, "", broker.Config{}, func(c *cluster) {
+	inCluster(t, "", master.Config{}, func(c *cluster) {
 		device, sender := c.login(c.a, "device", keepSession), c.login(c.a, "sender")
 		device.subscribe(2, "t")
 		device.subscribe(1, "t")
@@ -129,7 +130,7 @@ func TestBacklogKeepsItsQoSAcrossStrategies(t *testing.T) {
 
 // The client recognizes a resent QoS 2 message only by its packet identifier.
 func TestBacklogKeepsItsPacketIDsAcrossStrategies(t *testing.T) {
-	inCluster(t, "", broker.Config{}, func(c *cluster) {
+	inCluster(t, "", master.Config{}, func(c *cluster) {
 		device := c.login(c.a, "device", keepSession)
 		device.subscribe(2, "t")
 		publish := func(payload string) {
@@ -157,7 +158,7 @@ func TestBacklogKeepsItsPacketIDsAcrossStrategies(t *testing.T) {
 
 // An imported session has no notes, so its first login chooses the range of packet identifiers.
 func TestImportedBacklogKeepsItsPacketIDsWithVirtualTopics(t *testing.T) {
-	inCluster(t, "", broker.Config{}, func(c *cluster) {
+	inCluster(t, "", master.Config{}, func(c *cluster) {
 		importer, err := c.Broker.Connect(broker.ConnInfo{ClientID: "device"}, solo.Idle{})
 		if to := (strategy{}).target("device", "t", 2, true); err == nil {
 			_, err = importer.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable})
@@ -186,7 +187,7 @@ func TestSharedSubscriptionAwaitsDisconnectedMembers(t *testing.T) {
 		"dismissal": (*cluster).Crash,
 		"lost node": func(c *cluster) { c.a.CloseClients("test") },
 	} {
-		inCluster(t, name, broker.Config{}, func(c *cluster) {
+		inCluster(t, name, master.Config{}, func(c *cluster) {
 			leave := func(p *peer) {
 				p.Close()
 				synctest.Wait()

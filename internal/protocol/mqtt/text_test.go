@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -64,7 +65,7 @@ func TestControlCharactersAreRefused(t *testing.T) {
 
 func TestAdvisoryTopicHasNoWildcard(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		sub, _ := login(t, address, "sub")
 		sub.subscribe(0, "ActiveMQ/Advisory/Consumer/Topic/a/#")
 		other, _ := login(t, address, "other")

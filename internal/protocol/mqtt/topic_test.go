@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -19,7 +20,7 @@ func TestOnlyWildcardsHideReservedTopics(t *testing.T) {
 func TestReservedTopicInAListHidesNoOther(t *testing.T) {
 	for _, filter := range []string{"#", "$share/g/#"} {
 		solo.Run(t, filter, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
+			n, address := serve(t, master.Config{}, Options{VirtualTopics: true})
 			device, _ := login(t, address, "device", mqtt5(60))
 			device.subscribe(1, filter)
 			sender, err := n.Broker.Connect(broker.ConnInfo{}, solo.Idle{})

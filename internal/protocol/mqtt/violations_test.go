@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -94,7 +94,7 @@ func TestViolations(t *testing.T) {
 				continue
 			}
 			solo.Run(t, name+"/"+v.String(), func(t *testing.T) {
-				_, address := serve(t, broker.Config{}, Options{})
+				_, address := serve(t, master.Config{}, Options{})
 				p := dial(t, address, v)
 				if c.code != 0 {
 					p.send(&wire.Connect{Version: v, Clean: true})
@@ -124,7 +124,7 @@ func TestMessagesBeforeABadPacketAreConfirmed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			solo.Test(t, func(t *testing.T) {
-				_, address := serve(t, broker.Config{}, Options{MaxPacket: 1000})
+				_, address := serve(t, master.Config{}, Options{MaxPacket: 1000})
 				p, _ := login(t, address, "device")
 				p.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("waits for the log")}, bad)
 				p.wantAck(wire.TypePuback)

@@ -127,7 +127,7 @@ func (c *connection) start(p *outbound) {
 // expired reports whether a message has expired and is not exempt from expiry [MQTT-3.3.2-5].
 func (c *connection) expired(p *outbound) bool {
 	end := p.message.Expiration
-	return end != 0 && p.pinning == nil && (p.delivery == nil || !p.delivery.Pinned()) && c.opt.Now().UnixMilli() >= end
+	return end != 0 && p.pinning == nil && (p.delivery == nil || !p.delivery.Pinned) && c.opt.Now().UnixMilli() >= end
 }
 
 // assignID assigns a packet identifier to a message. It reports false if the message needs an

@@ -29,7 +29,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 	}
 	result, k := ackResults[a.AckType], c.consumer(a.ConsumerID)
 	repeats := k != nil && k.mayRepeatRange(l, a)
-	var tx *broker.Tx
+	var tx broker.Tx
 	_, distributed := a.TransactionID.(*wire.XATransactionID)
 	if a.TransactionID != nil && (result == broker.Consumed || result == broker.Expired && !distributed) {
 		var err error
@@ -66,7 +66,7 @@ func (c *connection) mayBeReplayedAck(d wire.Data) bool {
 }
 
 // outcome returns the outcome that an acknowledgement assigns to its messages.
-func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Result, tx *broker.Tx) broker.Outcome {
+func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Result, tx broker.Tx) broker.Outcome {
 	switch {
 	case rejectsDuplicate(a):
 		return c.handleDuplicate(k, a)
@@ -83,7 +83,7 @@ func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Resu
 
 // settle reports the outcome of the acknowledged messages to the broker. It returns false if the
 // broker refused the consumer's subscription.
-func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome, tx *broker.Tx) bool {
+func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome, tx broker.Tx) bool {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.sub == nil {

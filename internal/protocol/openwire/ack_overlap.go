@@ -23,7 +23,7 @@ type overlaps struct {
 }
 
 // noteOverlap records the deliveries of a refused range, if they lack its first delivery. The caller holds k.calls.
-func (k *consumer) noteOverlap(a *wire.MessageAck, list []broker.Unacked, tx *broker.Tx) {
+func (k *consumer) noteOverlap(a *wire.MessageAck, list []broker.Unacked, tx broker.Tx) {
 	o := &k.acks.overlaps
 	first, last := k.delivery(a.FirstMessageID, nil), k.delivery(a.LastMessageID, a.Destination)
 	if 0 < first && first < last { // list omits the deliveries that may await their redelivery

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -43,7 +43,7 @@ func TestOverlapAfterAReconnectStrandsNothing(t *testing.T) {
 func TestOverlapAfterARollback(t *testing.T) {
 	for name, reportsAgain := range map[string]bool{"dropped": false, "held": true} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			p.send("q", "1", "2", "3")
 			p.consume("q", 1, 10)
@@ -63,7 +63,7 @@ func TestOverlapAfterARollback(t *testing.T) {
 // The client has rolled back without a report, and so still holds the returned message. Another message must not take its place in a range.
 func TestRangeWithAReturnedMessageIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1", "2", "3", "4", "5")
 		p.consume("q", 1, 10)
@@ -105,7 +105,7 @@ func TestOverlappingBranchesStrandNothing(t *testing.T) {
 		},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			p.send("q", "1", "2")
 			p.consume("q", 1, 10)

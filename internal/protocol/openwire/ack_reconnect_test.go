@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -305,7 +306,7 @@ func TestPoisonInOrderSparesLaterMessages(t *testing.T) {
 
 func TestClientIDIsFreeAfterClose(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		same := func(info *wire.ConnectionInfo) { info.ClientID = "same" }
 		p := login(t, address, "c", same)
 		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
@@ -328,7 +329,7 @@ func TestConfirmationRepeatsThePull(t *testing.T) {
 
 func TestPullClosesAConsumerThatWasNotRestored(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.FailoverReconnect = true })
 		id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 		p.mustFail(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Selector: "("})
@@ -342,7 +343,7 @@ func TestPullClosesAConsumerThatWasNotRestored(t *testing.T) {
 func TestPlannedDisconnectDuringReplayClosesNoConsumer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		cluster := new(Cluster)
-		_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
+		_, address := serve(t, master.Config{}, Options{Cluster: cluster})
 		p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable, info.FailoverReconnect = true, true })
 		synctest.Wait()
 		for server := range cluster.clients {
@@ -367,7 +368,7 @@ func TestHigherPriorityOfAnotherProducerMayHaveOvertaken(t *testing.T) {
 // The messages of such a connection would share their keys with those of another.
 func TestConnectionIDOfAnAliasIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		dial(t, address, javaOptions).mustFail(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: aliasPrefix + "1-ID:c"}})
 		login(t, address, "ID:redelivery-worker-0-40211-1700000000000-1:1")
 	})

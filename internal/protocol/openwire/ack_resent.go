@@ -29,7 +29,7 @@ type resentCopy struct {
 }
 
 // confirmed returns the outstanding deliveries of sub that the client has confirmed, in ascending order.
-func (r *resentIndex) confirmed(sub *broker.Subscription) (list []uint64) {
+func (r *resentIndex) confirmed(sub broker.Subscription) (list []uint64) {
 	for _, copies := range r.all {
 		for _, c := range copies {
 			if c.confirmed && sub.Holds(c.delivery) {
@@ -92,7 +92,7 @@ func (k *consumer) noteResent(a *wire.MessageAck) {
 }
 
 // add records a delivery of sub.
-func (r *resentIndex) add(key messageKey, c resentCopy, sub *broker.Subscription) {
+func (r *resentIndex) add(key messageKey, c resentCopy, sub broker.Subscription) {
 	if slices.Contains(r.all[key], c) {
 		return
 	}
@@ -104,7 +104,7 @@ func (r *resentIndex) add(key messageKey, c resentCopy, sub *broker.Subscription
 }
 
 // prune removes the deliveries that are settled.
-func (r *resentIndex) prune(sub *broker.Subscription) {
+func (r *resentIndex) prune(sub broker.Subscription) {
 	kept := make(map[messageKey][]resentCopy)
 	r.size = 0
 	for key, copies := range r.all {
@@ -259,7 +259,7 @@ func (k *consumer) isWholeBatch(a *wire.MessageAck, first, last uint64, held []b
 // resolveAcrossConnections resolves a range that may contain an old copy, or the second copy of a settled message.
 // first or last is 0 if that message has no delivery. The count can include a message twice, or one that another
 // consumer has now, so the count alone never selects a delivery. See DESIGN.md.
-func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
+func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx broker.Tx) ackSet {
 	b, count := &k.acks, int(a.MessageCount)
 	held, confirmed := k.unacked(0, math.MaxUint64, tx), b.resent.confirmed(k.sub)
 	latest, _ := find(held, last)

@@ -25,7 +25,7 @@ type ackState struct {
 
 	// inTx lists the deliveries that tx, the latest transaction, acknowledged individually. After a
 	// rollback the client refers to them as a range.
-	tx   *broker.Tx
+	tx   broker.Tx
 	inTx []uint64
 
 	resent       resentIndex
@@ -69,14 +69,14 @@ type ackSet struct {
 
 // unacked lists the outstanding deliveries that were written to the client. The result is valid until
 // the next call.
-func (k *consumer) unacked(first, last uint64, tx *broker.Tx) []broker.Unacked {
+func (k *consumer) unacked(first, last uint64, tx broker.Tx) []broker.Unacked {
 	k.acks.scratch = k.sub.AppendUnacked(k.acks.scratch[:0], first, min(last, k.c.newest.Load()), tx)
 	return k.acks.scratch
 }
 
 // resolve returns the deliveries that an acknowledgement of any type applies to. The caller holds
 // k.calls.
-func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.Tx) ackSet {
+func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx broker.Tx) ackSet {
 	b := &k.acks
 	last := k.delivery(a.LastMessageID, a.Destination)
 	if result == broker.Rejected || result == broker.Expired {
@@ -151,7 +151,7 @@ func (k *consumer) detectPriorityOrder(id uint64) {
 }
 
 // outstandingAmong returns the outstanding deliveries among ids, which must be sorted.
-func (k *consumer) outstandingAmong(ids []uint64, tx *broker.Tx) ackSet {
+func (k *consumer) outstandingAmong(ids []uint64, tx broker.Tx) ackSet {
 	return ackSet{list: slices.DeleteFunc(k.unacked(ids[0], ids[len(ids)-1], tx), func(u broker.Unacked) bool {
 		_, ok := slices.BinarySearch(ids, u.ID)
 		return !ok
@@ -184,7 +184,7 @@ func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
 
 // resolveRange resolves a range whose messages may have reached the application out of delivery
 // order.
-func (k *consumer) resolveRange(first, last uint64, count int, result broker.Result, tx *broker.Tx) ackSet {
+func (k *consumer) resolveRange(first, last uint64, count int, result broker.Result, tx broker.Tx) ackSet {
 	k.forgetSettled()
 	b, held := &k.acks, k.unacked(0, math.MaxUint64, tx)
 	settles := result == broker.Consumed && tx == nil
@@ -273,14 +273,14 @@ func (k *consumer) forgetSettled() {
 }
 
 // settleList settles each delivery in list.
-func (k *consumer) settleList(list []broker.Unacked, outcome broker.Outcome, tx *broker.Tx) {
+func (k *consumer) settleList(list []broker.Unacked, outcome broker.Outcome, tx broker.Tx) {
 	for _, u := range list {
 		k.sub.Settle(u.ID, u.ID, outcome, tx, nil)
 	}
 }
 
 // noteIndividual records a delivery that was acknowledged individually in a transaction.
-func (b *ackState) noteIndividual(tx *broker.Tx, delivery uint64) {
+func (b *ackState) noteIndividual(tx broker.Tx, delivery uint64) {
 	if b.tx != tx {
 		b.tx, b.inTx = tx, b.inTx[:0]
 	}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -24,7 +24,7 @@ func prefetched(t *testing.T, priorities ...uint8) (p *peer, id *wire.ConsumerID
 
 func prefetchedWith(t *testing.T, o Options, priorities []uint8) (p *peer, id *wire.ConsumerID, pick func(...int) []*wire.MessageDispatch) {
 	t.Helper()
-	_, address := serve(t, broker.Config{}, o)
+	_, address := serve(t, master.Config{}, o)
 	p = login(t, address, "c")
 	id = p.consume("q", 1, int32(len(priorities)))
 	var got []*wire.MessageDispatch
@@ -149,7 +149,7 @@ func TestCloseMarksWhatWasSeenOutOfOrder(t *testing.T) {
 func TestExpiredAfterIndividualAcknowledgement(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, step := range []wire.TransactionStep{wire.CommitOnePhase, wire.Rollback} {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			m := p.message("q", "1")
 			m.Expiration = time.Now().Add(time.Hour).UnixMilli()
@@ -180,7 +180,7 @@ func reconnectedWith(t *testing.T, o Options, texts ...string) (p *peer, old []*
 
 func reconnectedAs(t *testing.T, o Options, id string, texts ...string) (p *peer, old []*wire.MessageDispatch) {
 	t.Helper()
-	n, address := serve(t, broker.Config{}, o)
+	n, address := serve(t, master.Config{}, o)
 	p = login(t, address, id, failover(false))
 	p.send("q", texts...)
 	p.consume("q", 1, 10)
@@ -291,7 +291,7 @@ func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
 // The first range is ambiguous between the messages 1 and 3. Its count must not consume the unread message 7 later.
 func TestPoisonAfterAnAmbiguousRange(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		id := p.consume("q", 1, 1000)
 		var got []*wire.MessageDispatch

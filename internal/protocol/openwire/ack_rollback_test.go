@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -28,7 +28,7 @@ func TestRangeAfterARollback(t *testing.T) {
 		"5.18 rollback report":      "done",
 	} {
 		solo.Run(t, steps, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			steps, reports := strings.CutPrefix(steps, "5.18")
 			o := javaOptions
 			if o.ProviderVersion = "5.17.7"; reports {
@@ -90,7 +90,7 @@ func TestFirstRangeAfterAReconnect(t *testing.T) {
 func TestClosingAfterAMissedRollbackConsumesNothing(t *testing.T) {
 	for name, kind := range map[string]wire.AckType{"range": wire.AckStandard, "individual": wire.AckIndividual} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p, x := login(t, address, "c"), branchID("x")
 			p.send("q", "1")
 			id := p.consume("q", 1, 10)

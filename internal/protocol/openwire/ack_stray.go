@@ -35,7 +35,7 @@ type strayAcks struct {
 	aliasesAll atomic.Bool // see needsAlias
 	dropped    atomic.Bool // a suspect has gone back to its queue
 
-	tx       *broker.Tx
+	tx       broker.Tx
 	suspects []suspect // in order; tx has acknowledged the last
 	cleared  bool      // the client has acknowledged a suspect again
 
@@ -65,7 +65,7 @@ func (s *strayAcks) index(delivery uint64) int {
 
 // checkStray checks whether an individual acknowledgement in a transaction may be stray. The caller
 // holds k.calls.
-func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx) {
+func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx broker.Tx) {
 	s := &k.acks.stray
 	switch {
 	case delivery == 0 || id.ProducerID == nil || k.c.out.outgoing.quorateClient: // that client confirms nothing by itself
@@ -108,7 +108,7 @@ func (k *consumer) followsStray(id *wire.MessageID, delivery uint64) bool {
 	return false
 }
 
-func (k *consumer) failStray(tx *broker.Tx) {
+func (k *consumer) failStray(tx broker.Tx) {
 	tx.Fail(invalid("consumer %v has reconnected, and may have acknowledged a message that the application has not received", &k.id))
 }
 
@@ -160,6 +160,6 @@ func (k *consumer) returnSuspects(list []suspect) {
 // mayConfirm reports whether an individual acknowledgement may be the confirmation of a resent
 // message. In that case a consumer without prefetch is still waiting for a message. The caller
 // holds k.calls.
-func (k *consumer) mayConfirm(id *wire.MessageID, delivery uint64, tx *broker.Tx) bool {
+func (k *consumer) mayConfirm(id *wire.MessageID, delivery uint64, tx broker.Tx) bool {
 	return tx == k.acks.stray.tx && !k.isOldCopy(id) && !k.sub.Fresh(delivery)
 }

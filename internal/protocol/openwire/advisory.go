@@ -72,8 +72,8 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: parsePath(stringProperty(m, "brokerPath")),
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
-	if e, ok := m.Attached.(*broker.Event); ok && e.Consumer != nil {
-		info.NetworkConsumerPath = splitConsumerPath(e.Consumer.Spec().Remotes) // lets a bridge recognize a consumer that it reaches on two routes
+	if e, ok := m.Attached.(*broker.Advisory); ok && e.Consumer != nil {
+		info.NetworkConsumerPath = splitConsumerPath(e.Consumer.Remotes) // lets a bridge recognize a consumer that it reaches on two routes
 	}
 	if owner := stringProperty(m, "subscriptionOwner"); owner != "" {
 		info.ClientID, info.BlankSubscription = owner, info.SubscriptionName == ""
@@ -88,7 +88,7 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 // advisoryMessage returns the message that an advisory is about. The body is included only if the
 // destination's policy asks for it.
 func advisoryMessage(m *message.Message) *wire.Message {
-	e, ok := m.Attached.(*broker.Event)
+	e, ok := m.Attached.(*broker.Advisory)
 	if !ok || e.Message == nil { // the advisory was read back from disk
 		producer, sequence, _ := wire.ParseMessageID(stringProperty(m, "orignalMessageId"))
 		return &wire.Message{Kind: wire.TypeMessage, ProducerID: &producer, Destination: advisoryDestination(m), MessageID: &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -37,9 +37,9 @@ func (p *peer) watch(topic string) func() wire.Data {
 
 func TestAdvisoriesHaveBodies(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		all := broker.Policies{Default: &broker.Entry{Policy: broker.DefaultPolicy()}}
-		all.Default.Policy.Advise = broker.Advise{Delivery: true, Dispatched: true, IncludeBody: true}
-		_, address := serve(t, broker.Config{Policies: all}, Options{})
+		all := master.Policies{Default: &master.Entry{Policy: master.DefaultPolicy()}}
+		all.Default.Policy.Advise = master.Advise{Delivery: true, Dispatched: true, IncludeBody: true}
+		_, address := serve(t, master.Config{Policies: all}, Options{})
 		queue := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}
 		check := func(got wire.Data, ok bool) {
 			t.Helper()

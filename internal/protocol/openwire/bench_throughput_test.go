@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/protocol/stomp"
@@ -41,17 +42,17 @@ func TestMain(m *testing.M) {
 func BenchmarkPassing(b *testing.B) {
 	for _, p := range []struct {
 		name, url string
-		serve     func(context.Context, net.Conn, *broker.Broker) error
+		serve     func(context.Context, net.Conn, broker.Broker) error
 	}{
-		{"openwire", "failover:(tcp://%s)", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
+		{"openwire", "failover:(tcp://%s)", func(ctx context.Context, c net.Conn, b broker.Broker) error {
 			return openwire.Serve(ctx, c, b, openwire.Options{})
 		}},
-		{"stomp", "failover:(stomp://%s)", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
+		{"stomp", "failover:(stomp://%s)", func(ctx context.Context, c net.Conn, b broker.Broker) error {
 			return stomp.Serve(ctx, c, b, stomp.Options{})
 		}},
 	} {
 		b.Run(p.name, func(b *testing.B) {
-			n := solo.Start(b, broker.Config{})
+			n := solo.Start(b, master.Config{})
 			address := n.Serve(func(ctx context.Context, c net.Conn) { _ = p.serve(ctx, c, n.Broker) })
 			clients := exec.Command(os.Args[0])
 			clients.Env, clients.Stderr = append(os.Environ(), throughputURL+"="+fmt.Sprintf(p.url, address)), os.Stderr

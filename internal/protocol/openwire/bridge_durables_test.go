@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	bridgepeer "github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -15,7 +16,7 @@ import (
 // A remote broker can request the durable subscriptions to specific topics.
 func TestBrokerAsksForSubscriptions(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		for i, name := range []string{"news.eu", "other"} {
 			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: name, Selector: "a = 1",
@@ -40,7 +41,7 @@ func TestBrokerAsksForSubscriptions(t *testing.T) {
 // consumers of forceDurable topics.
 func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		for i, s := range [][2]string{{"news,other", "two"}, {"forced", "durable"}, {"forced", ""}, {"news", ""}} {
 			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: s[1],
@@ -66,7 +67,7 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 // Each topic of a subscription is an entry of the list, and the tight encoding cannot hold 9,000 entries.
 func TestLongListComesInPartsOrNotAtAll(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{MaxFrame: 16 << 10})
+		_, address := serve(t, master.Config{}, Options{MaxFrame: 16 << 10})
 		p, topics := login(t, address, "c"), "t"
 		for i := range 99 {
 			topics += fmt.Sprint(",", i)
@@ -98,7 +99,7 @@ func TestLongListComesInPartsOrNotAtAll(t *testing.T) {
 // redelivery count.
 func TestMessageForOneConsumer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 		subscribe := func(p *peer, prefetch int32) *wire.ConsumerID {
 			id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: int64(prefetch)}
@@ -161,7 +162,7 @@ func TestOutdatedListIsRepeated(t *testing.T) {
 // ActiveMQ would delete its subscription to a forceDurable topic whose consumer is missing from the list.
 func TestListedConsumerOfPrefixedTopics(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		login(t, address, "c").mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1},
 			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "a,topic://forced"}})
 		b := dial(t, address, wire.Options{})

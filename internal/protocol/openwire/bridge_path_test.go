@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -50,7 +50,7 @@ func TestBridgeFilter(t *testing.T) {
 // broker path.
 func TestBrokerPath(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "p")
 		listener := &wire.ConsumerID{ConnectionID: "p", SessionID: 1, Value: 9}
 		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: listener, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.Consumer.Queue.q"}, PrefetchSize: 10})

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -23,7 +23,7 @@ func bridge(t *testing.T, address, id string) *peer {
 // resends after a lost connection is stored only once in each queue.
 func TestBridgeSendsAgain(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{Steal: true})
+		_, address := serve(t, master.Config{}, Options{Steal: true})
 		forward := func(p *peer, queue string, number int64, text string) {
 			t.Helper()
 			m := p.message(queue, text)
@@ -49,7 +49,7 @@ func TestBridgeSendsAgain(t *testing.T) {
 // A message that returns from another broker is not a duplicate of its first arrival.
 func TestBridgeReturns(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, c := bridge(t, address, "n1"), login(t, address, "c")
 		c.consume("q", 1, 10)
 		for _, id := range []*wire.MessageID{
@@ -74,7 +74,7 @@ func TestBridgeReturns(t *testing.T) {
 func TestReconnectingApplicationSeesOneBrokerID(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const id = "ID:b-1-2-0:1"
-		_, address := serve(t, broker.Config{}, Options{BrokerName: "b", ResourceID: id})
+		_, address := serve(t, master.Config{}, Options{BrokerName: "b", ResourceID: id})
 		p := agree(t, address, wire.Options{Version: wire.Newest, ProviderName: "ActiveMQ"})
 		p.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c", Manageable: true, FailoverReconnect: true})
 		if got := p.expect(wire.TypeBrokerInfo).(*wire.BrokerInfo).BrokerID.Value; got != id {
@@ -93,7 +93,7 @@ func TestReconnectingApplicationSeesOneBrokerID(t *testing.T) {
 func TestBrokerIDForEachPeer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const name, id = "b", "ID:b-1-2-0:1"
-		_, address := serve(t, broker.Config{}, Options{BrokerName: name, ResourceID: id})
+		_, address := serve(t, master.Config{}, Options{BrokerName: name, ResourceID: id})
 		for _, c := range []struct {
 			peer, provider string
 			maxFrame       int64

@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -13,7 +13,7 @@ func TestClusterAddresses(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		nodes := new(Cluster)
 		nodes.Set([]string{"tcp://a:1", "tcp://b:1"})
-		_, address := serve(t, broker.Config{}, Options{Cluster: nodes, URL: "tcp://a:1"})
+		_, address := serve(t, master.Config{}, Options{Cluster: nodes, URL: "tcp://a:1"})
 		p := dial(t, address, wire.Options{})
 		p.write(&wire.ConnectionInfo{CommandID: 1, ResponseRequired: true, ConnectionID: &wire.ConnectionID{Value: "c"}, Manageable: true})
 		if got := p.expect(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://b:1" || got.FaultTolerant || got.RebalanceConnection {

@@ -27,12 +27,12 @@ type connection struct {
 	opt    Options
 	conn   net.Conn
 	remote string
-	broker Broker
+	broker broker.Broker
 	reader *wire.Reader
 
 	// Set by the negotiation and the login, constant until the next login.
 	agreed            wire.Options
-	bc                *broker.Conn // nil before the login
+	bc                broker.Conn // nil before the login
 	id                wire.ConnectionID
 	clientID          string
 	user              string // JMSXUserID of the client's messages
@@ -87,7 +87,7 @@ type connection struct {
 	unwrittenLists chan struct{} // has a token for each queued list of durable subscriptions
 }
 
-func newConnection(conn net.Conn, b Broker, o Options) *connection {
+func newConnection(conn net.Conn, b broker.Broker, o Options) *connection {
 	c := &connection{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String(), unwrittenLists: make(chan struct{}, maxUnwrittenLists)}
 	c.out.c, c.out.encoder = c, wire.NewEncoder()
 	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})

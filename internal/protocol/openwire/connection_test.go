@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func TestLogin(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{Login: func(user, password, _ string) (string, error) {
+		_, address := serve(t, master.Config{}, Options{Login: func(user, password, _ string) (string, error) {
 			if password != "secret" {
 				return "", errors.New("wrong password; the client must not see this text")
 			}
@@ -43,7 +44,7 @@ func TestLogin(t *testing.T) {
 // TestVersions sends and receives in every version and encoding.
 func TestVersions(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		for version := int32(1); version <= wire.Newest; version++ {
 			p := dial(t, address, wire.Options{Version: version, Tight: version%2 == 0, Cache: version%3 == 0, CacheSize: 1024})
 			p.id = "c"
@@ -59,7 +60,7 @@ func TestVersions(t *testing.T) {
 // TestAcknowledgements checks each acknowledgement type.
 func TestAcknowledgements(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1", "2", "3", "4", "5", "6")
 		id := p.consume("q", 1, 2)
@@ -103,7 +104,7 @@ func propertiesText(all []wire.Property) string {
 // transaction's sends are discarded.
 func TestRollback(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1", "2")
 		id := p.consume("q", 1, 10)
@@ -131,7 +132,7 @@ func TestRollback(t *testing.T) {
 // TestRefusedInTransaction checks that the commit reports the failure of an asynchronous send.
 func TestRefusedInTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{Limits: broker.Limits{MessageSize: 100}}, Options{})
+		_, address := serve(t, master.Config{Limits: master.Limits{MessageSize: 100}}, Options{})
 		p := login(t, address, "c")
 		tx := &wire.LocalTransactionID{Value: 1}
 		for _, text := range []string{"short", strings.Repeat("long", 100)} {
@@ -151,7 +152,7 @@ func TestRefusedInTransaction(t *testing.T) {
 // TestPull pulls messages one at a time.
 func TestPull(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		id := p.consume("q", 1, 0)
 		pull := &wire.MessagePull{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Timeout: -1}
@@ -171,7 +172,7 @@ func TestPull(t *testing.T) {
 // after the last message gets an empty dispatch.
 func TestPullBrowser(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1", "2")
 		id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
@@ -186,7 +187,7 @@ func TestPullBrowser(t *testing.T) {
 // TestBrowseSeveral browses several queues with one browser, by name and by wildcard.
 func TestBrowseSeveral(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("a.1", "1", "2")
 		p.send("a.2", "3")
@@ -213,7 +214,7 @@ func TestBrowseSeveral(t *testing.T) {
 // TestPullPastTooLong checks that a pull skips a message that exceeds the client's frame size.
 func TestPullPastTooLong(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		login(t, address, "sender").send("q", strings.Repeat("x", 5000), "short")
 		p := dial(t, address, wire.Options{Version: wire.Newest, MaxFrameSize: 3000})
 		p.id = "c"
@@ -267,7 +268,7 @@ func TestRefusedConsumer(t *testing.T) {
 // of 0, and unanswered commands are resent.
 func TestReplay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		failover := func(info *wire.ConnectionInfo) { info.FaultTolerant = true }
 		p := login(t, address, "c", failover)
 		p.send("q", "1")
@@ -305,7 +306,7 @@ func TestReplay(t *testing.T) {
 // TestTakeover reconnects a client before the broker has noticed that its old connection is lost.
 func TestTakeover(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		old := login(t, address, "c")
 		old.send("q", "1")
 		old.consume("q", 1, 10)
@@ -342,7 +343,7 @@ func TestDuplicate(t *testing.T) {
 // connection. Another consumer will receive those messages, so the commit must fail.
 func TestUnknownInTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1")
 		id := p.consume("q", 1, 10)
@@ -405,7 +406,7 @@ func TestDuplicateAtTheEnd(t *testing.T) {
 // its acknowledgements are in the log.
 func TestLogoutWaitsForAcks(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1")
 		p.consume("q", 1, 10)
@@ -425,7 +426,7 @@ func TestLogoutWaitsForAcks(t *testing.T) {
 // browser waits for the acknowledgement and does not show the message.
 func TestBrowserWaitsForAcks(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1")
 		p.consume("q", 1, 10)
@@ -449,7 +450,7 @@ func TestBrowserWaitsForAcks(t *testing.T) {
 // deleted.
 func TestTemporary(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1}, PrefetchSize: 1000, NoLocal: true,
 			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.TempTopic"}})
@@ -472,7 +473,7 @@ func TestTemporary(t *testing.T) {
 // answer each one or close the connection.
 func TestEmptyCommands(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		o := wire.Options{Version: wire.Newest}
 		seen := 0
 		for kind := range 256 {
@@ -511,7 +512,7 @@ func TestEmptyCommands(t *testing.T) {
 // TestManyTransactions runs more than maxTransactions transactions in sequence.
 func TestManyTransactions(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		for i := range int64(maxTransactions + 1) {
 			tx := &wire.LocalTransactionID{Value: i}
@@ -541,7 +542,7 @@ func TestWindowOfARestoredProducerIsReopened(t *testing.T) {
 // Otherwise the producer would eventually block forever.
 func TestWindow(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		bad := p.message(",", "m")
 		p.mustSucceed(&wire.ProducerInfo{ProducerID: bad.ProducerID, WindowSize: 5000})

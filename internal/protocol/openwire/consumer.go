@@ -26,8 +26,8 @@ type consumer struct {
 	// calls is held during Settle and Close, because the broker allows only one such call at a
 	// time. It guards the fields below.
 	calls sync.Mutex
-	sub   *broker.Subscription // nil if the broker refused the subscription
-	pull  func() error         // repeats the last MessagePull; nil before the first one
+	sub   broker.Subscription // nil if the broker refused the subscription
+	pull  func() error        // repeats the last MessagePull; nil before the first one
 	acks  ackState
 
 	prefetch policyPrefetch
@@ -145,7 +145,7 @@ func (c *connection) Deliver(d *broker.Delivery) {
 // Abort asks the client to close a slow consumer that the broker has aborted. The rest of the
 // connection is not affected. Bridges and Quorate's own clients do not support that command, so
 // their connection is closed instead and they reconnect.
-func (c *connection) Abort(s *broker.Subscription, reason error) {
+func (c *connection) Abort(s broker.Subscription, reason error) {
 	if c.bridge != "" || c.out.outgoing.quorateClient {
 		c.End(reason)
 		return

@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -23,7 +23,7 @@ var creators = map[string]func(p *peer, queue string) wire.Command{
 func TestCreatedQueueExists(t *testing.T) {
 	for name, create := range creators {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			p.mustSucceed(create(p, "Consumer.A.VirtualTopic.t,Consumer.B.VirtualTopic.t,wild.>"))
 			m := p.message("VirtualTopic.t", "kept")
@@ -44,7 +44,7 @@ func TestCreationNeedsThePermission(t *testing.T) {
 		{Kind: access.Queue, Pattern: ">", Read: []string{"*"}, Write: []string{"*"}, Admin: []string{"bosses"}}}}}
 	for name, create := range creators {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{Access: func() *access.Guard { return g }}, Options{})
+			_, address := serve(t, master.Config{Access: func() *access.Guard { return g }}, Options{})
 			guest, boss := login(t, address, "g", credentials("guest", "guest", "g")), login(t, address, "b", credentials("boss", "boss", "b"))
 			guest.mustFail(create(guest, "q"))
 			guest.mustFail(guest.message("q", "too early"))
@@ -57,7 +57,7 @@ func TestCreationNeedsThePermission(t *testing.T) {
 
 func TestUnknownOperationKeepsTheDestination(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1")
 		p.mustFail(&wire.DestinationInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, OperationType: 2})

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func TestOversizedMessageStaysForOtherConsumers(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		long, other := strings.Repeat("x", 5000), login(t, address, "other")
 		other.send("q", "before", long, "after")
 		p := dial(t, address, wire.Options{Version: wire.Newest, MaxFrameSize: 3000})
@@ -27,7 +27,7 @@ func TestOversizedMessageStaysForOtherConsumers(t *testing.T) {
 
 func TestOversizedEndOfABrowserClosesTheConnection(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := dial(t, address, wire.Options{Version: wire.Newest, MaxFrameSize: 3000})
 		p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
 		p.e.Use(wire.Options{Version: wire.Newest})

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -79,7 +79,7 @@ func TestDedupAfterLongDisconnect(t *testing.T) {
 		"connections": func(c, n int64) *wire.MessageID { return messageID(c+n, 1, 1, 1) },
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			node, address := serve(t, broker.Config{}, Options{})
+			node, address := serve(t, master.Config{}, Options{})
 			send := func(from, to int64, resent bool) (p *peer) {
 				for n := from; n <= to; n++ {
 					id := id(1, n)
@@ -138,7 +138,7 @@ func enqueueFromOthers(t *testing.T, node *solo.Node, remembered uint64, message
 // for two queues. Its messages are not treated as duplicates until it reports a reconnect.
 func TestUsedIdentifiers(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		for range 2 {
 			p := login(t, address, "c", failover(false))
 			p.send("q", "1", "2")
@@ -176,7 +176,7 @@ func TestResendOfUnloggedMessage(t *testing.T) {
 		"non-persistent queue":  {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, false},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			d, p := login(t, address, "d"), login(t, address, "c", failover(false))
 			if c.to.Kind == wire.TypeTempQueue {
 				d.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "d"}, Destination: &c.to})
@@ -199,10 +199,10 @@ func TestResendOfUnloggedMessage(t *testing.T) {
 func TestNoSalvageAfterTheClientHasReconnected(t *testing.T) {
 	for _, name := range []string{"the slave sees the close", "the old socket stays open"} {
 		solo.Run(t, name, func(t *testing.T) {
-			n := solo.Start(t, broker.Config{})
+			n := solo.Start(t, master.Config{})
 			a, b := n.AddEdge("a"), n.AddEdge("b")
 			at := func(e *solo.Edge) (address string) {
-				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e, Options{}) })
 			}
 			addressA, addressB := at(a), at(b)
 			old := login(t, addressA, "c", failover(false))
@@ -245,9 +245,9 @@ func TestUsedIdentifierIsConfirmedOnlyIfStored(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			solo.Test(t, func(t *testing.T) {
-				n := solo.Start(t, broker.Config{})
+				n := solo.Start(t, master.Config{})
 				slave := n.AddEdge("slave")
-				address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) })
+				address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave, Options{}) })
 				p := login(t, address, "c", failover(false))
 				p.send("q", "old 1", "old 2")
 				p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
@@ -287,10 +287,10 @@ func TestUsedIdentifierIsConfirmedOnlyIfStored(t *testing.T) {
 func TestSalvageStoresNoResentMessage(t *testing.T) {
 	for _, name := range []string{"same master", "failover"} {
 		solo.Run(t, name, func(t *testing.T) {
-			n := solo.Start(t, broker.Config{NoAdvisories: true})
+			n := solo.Start(t, master.Config{NoAdvisories: true})
 			a, b := n.AddEdge("a"), n.AddEdge("b")
 			at := func(e *solo.Edge) (address string) {
-				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e, Options{}) })
 			}
 			addressA, addressB := at(a), at(b)
 			old := login(t, addressA, "c", failover(false))
@@ -340,10 +340,10 @@ func TestSalvagePublishesNoResentMessage(t *testing.T) {
 }
 
 func checkUnstoredResend(t *testing.T, to wire.Destination, persistent bool) {
-	n := solo.Start(t, broker.Config{NoAdvisories: true})
+	n := solo.Start(t, master.Config{NoAdvisories: true})
 	a, b := n.AddEdge("a"), n.AddEdge("b")
 	at := func(e *solo.Edge) (address string) {
-		return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+		return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e, Options{}) })
 	}
 	addressA, addressB := at(a), at(b)
 	d, old := login(t, addressB, "d"), login(t, addressA, "c", failover(false))
@@ -384,10 +384,10 @@ func TestSalvageConfirmsNoDroppedMessage(t *testing.T) {
 		"non-persistent queue":  {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, false, true},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			n := solo.Start(t, broker.Config{NoAdvisories: true})
+			n := solo.Start(t, master.Config{NoAdvisories: true})
 			a, b := n.AddEdge("a"), n.AddEdge("b")
 			at := func(e *solo.Edge) (address string) {
-				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e, Options{}) })
 			}
 			addressA, d := at(a), login(t, at(b), "d")
 			if c.to.Kind == wire.TypeTempQueue {
@@ -435,7 +435,7 @@ func TestSalvageConfirmsNoDroppedMessage(t *testing.T) {
 func TestUsedIdentifierInATransaction(t *testing.T) {
 	for _, name := range []string{"local", "XA", "recovered XA"} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c", failover(false))
 			p.send("other", "old")
 			p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
@@ -466,7 +466,7 @@ func TestUsedIdentifierInATransaction(t *testing.T) {
 // A new client uses the message ID of a prepared message before the transaction manager commits it.
 func TestUsedIdentifierOfAPreparedMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, x := login(t, address, "c", failover(false)), branchID("x")
 		m := p.message("q", "prepared")
 		m.TransactionID = x
@@ -485,7 +485,7 @@ func TestUsedIdentifierOfAPreparedMessage(t *testing.T) {
 func TestUsedIdentifierOfAnXAMessageGetsANewKey(t *testing.T) {
 	for _, name := range []string{"committed", "prepared", "recovered", "reconnected", "transacted"} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			p, x := login(t, address, "c", failover(false)), branchID("x")
 			m := p.message("q", "m")
 			m.TransactionID = x
@@ -516,7 +516,7 @@ func TestUsedIdentifierOfAnXAMessageGetsANewKey(t *testing.T) {
 // A client without failover keeps a used ID, so two prepared messages can have one key.
 func TestUsedIdentifierOfTwoPreparedMessages(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, x, y := login(t, address, "c", failover(false)), branchID("x"), branchID("y")
 		p.sendInBranch(x, "first")
 		p.steps(x, wire.Prepare, "vote 0")

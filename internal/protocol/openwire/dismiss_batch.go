@@ -120,7 +120,7 @@ func (k *consumer) mayBelongToBranch(a *wire.MessageAck) bool {
 
 // mayBeUnfinished reports whether the application may still be processing the last message of an
 // acknowledgement. The caller holds k.calls.
-func (k *consumer) mayBeUnfinished(a *wire.MessageAck, tx *broker.Tx) bool {
+func (k *consumer) mayBeUnfinished(a *wire.MessageAck, tx broker.Tx) bool {
 	f := &k.flush
 	if a.AckType != wire.AckStandard || tx != nil {
 		return false

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -33,7 +33,7 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			cluster := new(Cluster)
-			_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
+			_, address := serve(t, master.Config{}, Options{Cluster: cluster})
 			p := login(t, address, "c", failover(name == "restored"), func(info *wire.ConnectionInfo) { info.Manageable, info.ClientID = true, "c" })
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 			p.mustSucceed(&c.info)

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // serve starts a node that serves OpenWire, and returns the node and its address.
-func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
+func serve(t testing.TB, cfg master.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	if o.Now == nil {

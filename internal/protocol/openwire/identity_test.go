@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -34,7 +35,7 @@ func (c *copies) check(all ...*wire.MessageDispatch) {
 
 func TestDeadLettersHaveTheirOwnIdentity(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "ID:c")
 		m := p.message("a,b,c", "order")
 		p.mustSucceed(m)
@@ -60,7 +61,7 @@ func TestDeadLettersHaveTheirOwnIdentity(t *testing.T) {
 
 func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "ID:c")
 		m := p.message("archive", "order")
 		p.mustSucceed(m)
@@ -68,12 +69,12 @@ func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 		seen.seen[m.MessageID.Identity()] = true
 		p.consume("work", 1, 10)
 		for range 2 {
-			if done, err := n.Broker.Copy(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); done != 1 || err != nil {
+			if done, err := n.Broker.Copy(t.Context(), "archive", master.Selection{ID: seen.shown}, work); done != 1 || err != nil {
 				t.Fatalf("copied %d, %v", done, err)
 			}
 			seen.check(p.next())
 		}
-		if c, err := n.Broker.Move(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); c.Done != 1 || err != nil {
+		if c, err := n.Broker.Move(t.Context(), "archive", master.Selection{ID: seen.shown}, work); c.Done != 1 || err != nil {
 			t.Fatalf("moved %+v, %v", c, err)
 		}
 		moved := p.next()
@@ -83,7 +84,7 @@ func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 		p.mustSucceed(ack(wire.AckPoison, moved))
 		seen.check(p.next())
 		p.mustSucceed(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
-		if done, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); done.Done != 1 || err != nil {
+		if done, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", master.Selection{}); done.Done != 1 || err != nil {
 			t.Fatalf("retried %d, %v", done, err)
 		}
 		seen.check(p.next())
@@ -93,7 +94,7 @@ func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 func TestFanOutToOneConsumer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, kind := range []wire.Type{wire.TypeQueue, wire.TypeTopic} {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "ID:c")
 			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: kind, Name: "to.*"}, PrefetchSize: 10})
 			m := p.message("to.a,to.b", "order")
@@ -112,7 +113,7 @@ func TestFanOutToOneConsumer(t *testing.T) {
 // distinct identities, so that downstream brokers do not discard them as duplicates.
 func TestReusedProducerID(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		var m *wire.Message
 		for range 2 {
 			p := login(t, address, "ID:c", func(i *wire.ConnectionInfo) { i.FaultTolerant = true })
@@ -162,7 +163,7 @@ func TestClientCannotChooseAnOrigin(t *testing.T) {
 // A message with the ID of another connection keeps its JMSMessageID.
 func TestForeignMessageID(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.consume("q", 1, 10)
 		for owner, separated := range map[string]bool{"ID:other-1": true, "other": false} {

@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -11,7 +11,7 @@ import (
 func TestRepeatedTailWildcard(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, pattern := range []string{"a.>.>", "a.*.>.>.>", ">.>", "other,a.>.>"} {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			p.consume(pattern, 1, 10)
 			p.send("a.b.c", pattern)
@@ -22,7 +22,7 @@ func TestRepeatedTailWildcard(t *testing.T) {
 
 func TestNullSchedulingPropertiesAreIgnored(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		m := p.message("q", "at once")
 		var err error
@@ -38,7 +38,7 @@ func TestNullSchedulingPropertiesAreIgnored(t *testing.T) {
 
 func TestFloatingPointDelay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		delayed := func(delay any) *wire.Message {
 			m := p.message("q", "delayed")

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -21,7 +21,7 @@ func (c *stagedConn) Established() { c.established.Store(true) }
 
 func TestLoginDeadlineEndsWithNegotiation(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, _ := serve(t, broker.Config{}, Options{})
+		n, _ := serve(t, master.Config{}, Options{})
 		var c stagedConn
 		dial(t, n.Serve(func(ctx context.Context, conn net.Conn) {
 			c.Conn = conn

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -14,7 +14,7 @@ import (
 
 // serveTwoUsers starts a node with the users boss and guest. Only boss may use the queue
 // "salaries". Each user's password equals the user's name.
-func serveTwoUsers(t *testing.T) (*broker.Broker, string) {
+func serveTwoUsers(t *testing.T) (*master.Broker, string) {
 	users := access.NewUsers()
 	users.Add("boss", "boss", "bosses")
 	users.Add("guest", "guest", "guests")
@@ -22,7 +22,7 @@ func serveTwoUsers(t *testing.T) (*broker.Broker, string) {
 		return access.Entry{Kind: access.Queue, Pattern: queue, Read: []string{group}, Write: []string{group}, Admin: []string{group}}
 	}
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{entry("salaries", "bosses"), entry("open", "*")}}}
-	n, address := serve(t, broker.Config{Access: func() *access.Guard { return g }}, Options{UserIDs: true})
+	n, address := serve(t, master.Config{Access: func() *access.Guard { return g }}, Options{UserIDs: true})
 	return n.Broker, address
 }
 
@@ -151,9 +151,9 @@ func TestSecondLoginHasNoReplayedBranches(t *testing.T) {
 
 func TestLogoutWaitsForABlockedSendOfAClosedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		policy := broker.DefaultPolicy()
+		policy := master.DefaultPolicy()
 		policy.QueueMessages = 1
-		_, address := serve(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}, Options{})
+		_, address := serve(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: policy}}}, Options{})
 		p := login(t, address, "c")
 		p.write(p.message("q", "1"), p.message("q", "2"), &wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "c", Value: 1}})
 		if got := p.request(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}}); got.Type() != wire.TypeConnectionError {

@@ -35,11 +35,6 @@ import (
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
-// Broker is the part of the broker that a connection needs to log in.
-type Broker interface {
-	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-}
-
 // Options configure a connection. The zero value is usable.
 type Options struct {
 	// BrokerName and BrokerID identify the broker. Networks of brokers store the ID in messages,
@@ -137,7 +132,7 @@ func (o Options) withDefaults() Options {
 //
 // If conn has a method Established(), Serve calls it once the client has logged in. If conn has a
 // method Fault(error), Serve calls it with client errors that the operator should see.
-func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
+func Serve(ctx context.Context, conn net.Conn, b broker.Broker, o Options) error {
 	c := newConnection(conn, b, o.withDefaults())
 	defer c.EndWith(ctx)()
 	if err := c.offer(); err != nil {

@@ -104,7 +104,7 @@ func (o *outgoing) releaseProperties() {
 // added to messages that are flagged as redelivered only because of a failover. Otherwise a client
 // with maximumRedeliveries=0 would reject the whole queue.
 func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
-	delay := d.RedeliveryDelay()
+	delay := d.RedeliveryDelay
 	_, marked := m.Property("redeliveryDelay") // the broker does not always set it
 	markDelayed := !marked && (delay > 0 || d.Inherited && !o.quorateClient)
 	if len(m.Properties) == 0 && !markDelayed {

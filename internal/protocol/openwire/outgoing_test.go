@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -26,7 +27,7 @@ func TestRedeliveryDelayAfterFailover(t *testing.T) {
 
 func TestOverflowedExpirationNeverExpires(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		m := p.message("q", "1")
 		m.Expiration = time.Now().UnixMilli() + (1<<63 - 1)
@@ -39,7 +40,7 @@ func TestOverflowedExpirationNeverExpires(t *testing.T) {
 
 func TestUndecodableReplyDestinationIsOmitted(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.consume("q", 1, 10)
 		for name, kept := range map[string]bool{"x?a=%": false, " ": false, "\x01": false, "a,temp-queue://": false, "x?a=1": true, "100%": true, "a,topic://b": true} {

@@ -87,7 +87,7 @@ var form = payload.Form{
 // each connection converts and encodes by itself.
 func convert(c payload.Reserver, m *message.Message) (*message.Message, *budget.Hold, error) {
 	const copies = 5
-	if _, advisory := m.Attached.(*broker.Event); !advisory || len(m.Body) < duplex.BigBody || !embedsMessage(m) {
+	if _, advisory := m.Attached.(*broker.Advisory); !advisory || len(m.Body) < duplex.BigBody || !embedsMessage(m) {
 		return form.For(c, m)
 	}
 	memory, err := c.Reserve(func(h *budget.Hold) error { return h.Resize(copies * len(m.Body)) })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/duplex"
@@ -108,7 +109,7 @@ func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 			setArbitraryPayload(t, r, &payloads[i])
 		}
 		solo.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			sent := make([]*wire.Message, len(payloads))
 			for i := range sent {
@@ -146,7 +147,7 @@ func TestBrokerTimesAndProducerTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var now atomic.Int64
 		now.Store(5000)
-		_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.UnixMilli(now.Load()) }})
+		_, address := serve(t, master.Config{}, Options{Now: func() time.Time { return time.UnixMilli(now.Load()) }})
 		p := login(t, address, "c")
 		tx := &wire.LocalTransactionID{Value: 7, ConnectionID: wire.ConnectionID{Value: "c"}}
 		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
@@ -196,7 +197,7 @@ func TestNullBodyFromADiskHasNoContent(t *testing.T) {
 
 // Decoding would report that these bytes are no map.
 func TestHugePropertiesAreRefusedBeforeDecoding(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
+	_, address := serve(t, master.Config{}, Options{})
 	p := login(t, address, "c")
 	m := p.message("q", "m")
 	m.Properties = bytes.Repeat([]byte{0x7f}, 2<<20)
@@ -226,7 +227,7 @@ func TestConvertReservesMemoryOnlyForAnEmbeddedBody(t *testing.T) {
 		{"", "", false}, // a NoConsumer advisory is the application's message
 		{"order", "MessageDelivered", false},
 	} {
-		m := (&message.Message{Type: c.typ, Format: message.Bytes, Body: make([]byte, duplex.BigBody), Attached: &broker.Event{}}).With("event", c.event)
+		m := (&message.Message{Type: c.typ, Format: message.Bytes, Body: make([]byte, duplex.BigBody), Attached: &broker.Advisory{}}).With("event", c.event)
 		memory := budgetReserver{budget.New(0)}
 		if _, _, err := convert(memory, m); err != nil {
 			t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/duplex"
@@ -35,10 +35,10 @@ func (p *peer) requestControl(d wire.Command) int32 {
 	return control.Prefetch
 }
 
-func servePrefetch(t *testing.T, n int) (*broker.Broker, string) {
-	policy := broker.DefaultPolicy()
+func servePrefetch(t *testing.T, n int) (*master.Broker, string) {
+	policy := master.DefaultPolicy()
 	policy.QueuePrefetch, policy.TopicPrefetch, policy.DurableTopicPrefetch, policy.QueueBrowserPrefetch = n, n+1, n+2, n+3
-	node, address := serve(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}, Options{})
+	node, address := serve(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: policy}}}, Options{})
 	return node.Broker, address
 }
 
@@ -157,7 +157,7 @@ func TestOnlyNewConsumerIsSentItsPrefetch(t *testing.T) {
 func TestPlannedDisconnectProvokesNoXAAcknowledgement(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		cluster := new(Cluster)
-		_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
+		_, address := serve(t, master.Config{}, Options{Cluster: cluster})
 		p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable = true })
 		topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: topic, PrefetchSize: 10})
@@ -181,9 +181,9 @@ func TestPlannedDisconnectProvokesNoXAAcknowledgement(t *testing.T) {
 // The client answers the closing ConsumerControl with an acknowledgement of its running listener's message.
 func TestAbortedConsumerConsumesNothing(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		policy := broker.DefaultPolicy()
-		policy.Slow = broker.Slow{Abort: true, MaxCount: 1}
-		n, address := serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{{Kind: message.Queue, Pattern: "q", Policy: policy}}}}, Options{})
+		policy := master.DefaultPolicy()
+		policy.Slow = master.Slow{Abort: true, MaxCount: 1}
+		n, address := serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{{Kind: message.Queue, Pattern: "q", Policy: policy}}}}, Options{})
 		p := login(t, address, "c", failover(false))
 		p.send("q", "1", "2")
 		p.consume("q", 1, 10)

@@ -89,7 +89,7 @@ func (c *connection) producersOf(id *wire.SessionID) []wire.ProducerID {
 func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 	done := c.sendCallback(r, w)
 	m, err := c.incoming(w)
-	var tx *broker.Tx
+	var tx broker.Tx
 	if w.TransactionID != nil {
 		var txErr error
 		if tx, txErr = c.transaction(l, w.TransactionID); txErr != nil {
@@ -125,7 +125,7 @@ func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 
 // sendToTarget sends a message to its destination. If TargetConsumerID names a consumer of this
 // connection, the message goes only to the queue or subscription of that consumer.
-func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.Message, tx *broker.Tx, done func(error)) error {
+func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.Message, tx broker.Tx, done func(error)) error {
 	from, target, failed := c.producerOf(w), w.TargetConsumerID, uint32(max(w.RedeliveryCounter, 0))
 	from.NoReply = !w.ResponseRequired
 	*w = wire.Message{MessageID: w.MessageID, TransactionID: w.TransactionID} // a blocked send counts only m

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -30,7 +30,7 @@ func (w faultRecorder) Fault(err error) { w.faults <- err.Error() }
 // string when a connection ends.
 func serveWithFaults(t *testing.T, o Options) (address string, faults <-chan string) {
 	reported := make(chan string, 100)
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	return n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = Serve(ctx, faultRecorder{conn.(solo.Conn), reported}, n.Clients(), o)
 		reported <- ""
@@ -131,7 +131,7 @@ func TestSlowReader(t *testing.T) {
 // and stays connected. If the connection were closed, the client would resend the message.
 func TestOversized(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{MaxFrame: 100 << 10})
+		_, address := serve(t, master.Config{}, Options{MaxFrame: 100 << 10})
 		p := login(t, address, "c")
 		p.ignoreFrameLimit()
 		long := strings.Repeat("x", 1<<20)
@@ -208,7 +208,7 @@ func TestUnreadRepliesPauseReading(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client, server := net.Pipe()
 				defer client.Close()
-				n := solo.Start(t, broker.Config{})
+				n := solo.Start(t, master.Config{})
 				c := newConnection(server, n.Clients(), Options{Inactivity: -1}.withDefaults())
 				p := &peer{t: t, conn: client, r: wire.NewReader(client), e: wire.NewEncoder(), id: "c"}
 				n.Handle(server, func(context.Context, net.Conn) {
@@ -244,7 +244,7 @@ func TestUnreadRepliesPauseReading(t *testing.T) {
 // A Java client's reader may have to write before it reads again, so the sends within a window must not pause reading.
 func TestProducerWindowDoesNotPauseReading(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, other := login(t, address, "c"), login(t, address, "other")
 		m := p.message("t", "")
 		m.Destination.Kind, m.Persistent = wire.TypeTopic, false

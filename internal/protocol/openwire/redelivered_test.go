@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -12,7 +12,7 @@ import (
 // consumer 2 receives "1", "2" and "3".
 func deliveredTwice(t *testing.T) (address string, p *peer, old, now []*wire.MessageDispatch) {
 	t.Helper()
-	n, address := serve(t, broker.Config{}, Options{})
+	n, address := serve(t, master.Config{}, Options{})
 	p = login(t, address, "c", failover(false))
 	p.send("q", "1", "2", "3")
 	p.consume("q", 1, 1)
@@ -29,7 +29,7 @@ func deliveredTwice(t *testing.T) (address string, p *peer, old, now []*wire.Mes
 // sendAndReconnect sends messages to "q", causes a failover and logs the client in again.
 func sendAndReconnect(t *testing.T, texts ...string) (address string, p *peer) {
 	t.Helper()
-	n, address := serve(t, broker.Config{}, Options{})
+	n, address := serve(t, master.Config{}, Options{})
 	p = login(t, address, "c", failover(false))
 	p.send("q", texts...)
 	n.Failover()
@@ -169,7 +169,7 @@ func TestRefusedTwice(t *testing.T) {
 func TestRefusedCopies(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, named := range []bool{false, true} {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c", failover(false))
 			p.send("q,other", "1")
 			p.consume("other", 1, 1)
@@ -200,7 +200,7 @@ func TestRefusedCopies(t *testing.T) {
 // operator moves it back. The message must be dead-lettered again, not treated as consumed.
 func TestRefusedAfterRetry(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c", failover(false))
 		p.send("q", "1", "2")
 		p.consume("q", 1, 10)
@@ -209,7 +209,7 @@ func TestRefusedAfterRetry(t *testing.T) {
 		dead := p.consume("ActiveMQ.DLQ", 2, 1)
 		p.receive("1")
 		p.mustSucceed(&wire.RemoveInfo{ObjectID: dead, LastDeliveredSequenceID: wire.NothingDelivered})
-		if back, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); back.Done != 1 || err != nil {
+		if back, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", master.Selection{}); back.Done != 1 || err != nil {
 			t.Fatalf("SendBack: %+v, %v", back, err)
 		}
 		p.mustSucceed(duplicateAck(p.receive("1")[0]))
@@ -238,7 +238,7 @@ func TestRefusedInServerSession(t *testing.T) {
 // A browser's late acknowledgement must not consume a message that a consumer is still processing.
 func TestBrowserAcknowledgesAnOldCopy(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c", failover(false))
 		p.send("q", "1")
 		browse := func() *wire.MessageDispatch {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -14,7 +14,7 @@ import (
 // the owner's client ID.
 func TestUnsubscribe(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 		a, b := login(t, address, "a"), login(t, address, "b")
 		id := &wire.ConsumerID{ConnectionID: "a", SessionID: 1, Value: 1}
@@ -41,7 +41,7 @@ func TestUnsubscribe(t *testing.T) {
 // subscription receives messages that are sent while its consumer is closed.
 func TestNamelessSubscription(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 		id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
@@ -61,7 +61,7 @@ func TestNamelessSubscription(t *testing.T) {
 // TestDeleteDestination deletes an unused destination together with its messages.
 func TestDeleteDestination(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		remove := func(kind wire.Type, name string) *wire.DestinationInfo {
 			return &wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Destination: &wire.Destination{Kind: kind, Name: name}, OperationType: wire.RemoveDestination}
@@ -85,7 +85,7 @@ func TestDeleteDestination(t *testing.T) {
 // TestBlankHeaders checks that empty headers stay distinct from null headers.
 func TestBlankHeaders(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		for _, blank := range []wire.Blank{0, wire.BlankCorrelationID | wire.BlankGroupID, wire.BlankJMSType} {
 			m := p.message("q", "")
@@ -110,7 +110,7 @@ func TestBlankHeaders(t *testing.T) {
 func TestDisconnectAfterAsyncSends(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, shutdown := range []bool{false, true} {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			p, other := login(t, address, "c"), login(t, address, "d")
 			p.send("q", "mine")
 			p.consume("q", 1, 10)
@@ -138,7 +138,7 @@ func TestDisconnectAfterAsyncSends(t *testing.T) {
 // on the creation of its queue. No message is lost.
 func TestLogoutAfterAsyncSends(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		n.Hold(true, false)
 		for _, text := range []string{"1", "2"} {
@@ -163,9 +163,9 @@ func TestLogoutAfterAsyncSends(t *testing.T) {
 // close the consumer, and its messages go to another consumer of the same connection.
 func TestSlowConsumer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		policy := broker.DefaultPolicy()
-		policy.Slow = broker.Slow{Abort: true, MaxCount: 1}
-		_, address := serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{{Kind: message.Queue, Pattern: "slow", Policy: policy}}}}, Options{})
+		policy := master.DefaultPolicy()
+		policy.Slow = master.Slow{Abort: true, MaxCount: 1}
+		_, address := serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{{Kind: message.Queue, Pattern: "slow", Policy: policy}}}}, Options{})
 		p := login(t, address, "c")
 		p.send("slow", "1", "2")
 		id := p.consume("slow", 1, 1)

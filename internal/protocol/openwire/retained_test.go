@@ -3,14 +3,14 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func TestRetroactiveDurableGetsRetainedMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		m := p.message("t", "1")
 		m.Destination.Kind = wire.TypeTopic

@@ -15,9 +15,9 @@ import (
 // Commands without a session use a separate, main queue.
 type sessionQueue struct {
 	duplex.Line
-	conn   *broker.Conn // nil before the login
-	number int64        // of the session
-	txs    map[wire.LocalTransactionID]*broker.Tx
+	conn   broker.Conn // nil before the login
+	number int64       // of the session
+	txs    map[wire.LocalTransactionID]broker.Tx
 
 	dropped map[wire.XATransactionID]bool        // see dropWork; true if the work includes a new acknowledgement
 	unacked atomic.Pointer[wire.XATransactionID] // see noteAck; atomic because of mayOvertake
@@ -26,8 +26,8 @@ type sessionQueue struct {
 	lostSend atomic.Bool // a planned disconnect has ignored a send that no failover transport repeats
 }
 
-func newSessionQueue(conn *broker.Conn) *sessionQueue {
-	return &sessionQueue{conn: conn, txs: make(map[wire.LocalTransactionID]*broker.Tx)}
+func newSessionQueue(conn broker.Conn) *sessionQueue {
+	return &sessionQueue{conn: conn, txs: make(map[wire.LocalTransactionID]broker.Tx)}
 }
 
 // sessionQueues maps commands to their sessionQueue. Only the reading goroutine uses it.

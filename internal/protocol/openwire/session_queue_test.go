@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/duplex"
@@ -17,9 +17,9 @@ import (
 // connection then drains.
 func TestBlockedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		full := broker.DefaultPolicy()
+		full := master.DefaultPolicy()
 		full.QueueMessages = 1
-		_, address := serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{
+		_, address := serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{
 			{Kind: message.Queue, Pattern: "small", Policy: full}}}}, Options{})
 		p := login(t, address, "c")
 		p.send("small", "1")
@@ -57,7 +57,7 @@ func TestConsumerThatWaits(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		second := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 2}
 		for _, requested := range []wire.Data{&wire.ConsumerControl{ConsumerID: second, Prefetch: 10}, &wire.MessagePull{ConsumerID: second}} {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			p := login(t, address, "c")
 			p.send("q", "1")
 			n.Hold(true, false)
@@ -126,7 +126,7 @@ func TestJoinedBranchKeepsItsQueue(t *testing.T) {
 
 func testBranchKeepsItsQueue(t *testing.T, steps ...any) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p, x := login(t, address, "c"), branchID("x")
 		p.sendInBranch(x, "1")
 		p.steps(x, steps...)
@@ -156,7 +156,7 @@ func testBranchKeepsItsQueue(t *testing.T, steps ...any) {
 // A cumulative acknowledgement must not consume the message of a transactional one that waits before it.
 func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}}, Options{})
+		n, address := serve(t, master.Config{Limits: master.Limits{InFlight: 4 << 10}}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1", "2")
 		p.send("out", "creates the queue")

@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -25,7 +25,7 @@ func (p *peer) messageTo(d *wire.Destination, text string) *wire.Message {
 func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 	for _, kind := range []wire.Type{wire.TypeTempQueue, wire.TypeTempTopic} {
 		solo.Run(t, kind.String(), func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p, other := login(t, address, "c"), login(t, address, "other")
 			d, id := p.consumeTemporary(kind)
 			for _, text := range []string{"acknowledged", "delivered", "waiting"} {
@@ -44,7 +44,7 @@ func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 
 func TestPersistentMessageOfTemporaryQueueBecomesDeadLetter(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		d, _ := p.consumeTemporary(wire.TypeTempQueue)
 		for _, text := range []string{"non-persistent", "persistent"} {

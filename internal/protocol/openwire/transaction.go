@@ -101,7 +101,7 @@ func (c *connection) mayHaveLostAcks(l *sessionQueue, id *wire.LocalTransactionI
 // transaction returns the transaction that a command belongs to. It begins the transaction if
 // necessary, because a client that only consumes does not always send Begin. It returns errIgnored
 // if the command must have no effect.
-func (c *connection) transaction(l *sessionQueue, id wire.TransactionID) (*broker.Tx, error) {
+func (c *connection) transaction(l *sessionQueue, id wire.TransactionID) (broker.Tx, error) {
 	if x, ok := id.(*wire.XATransactionID); ok {
 		return c.branch(l, x)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -16,7 +17,7 @@ import (
 // the copies from before the failover (old).
 func txAcrossFailover(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
 	t.Helper()
-	n, address := serve(t, broker.Config{}, o)
+	n, address := serve(t, master.Config{}, o)
 	p, other := login(t, address, "c", failover(false)), login(t, address, "d", failover(false))
 	p.send("q", "1", "2", "3")
 	id = p.consume("q", 1, 1)
@@ -109,7 +110,7 @@ func laggingClock(behind time.Duration) func() time.Time {
 // acknowledgement must not match a delivery on the new connection.
 func TestSequencesDoNotOverlap(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
+		n, address := serve(t, master.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
 		p := login(t, address, "c", failover(false))
 		p.send("q", "1")
 		p.consume("q", 1, 1)
@@ -131,7 +132,7 @@ func TestSequencesDoNotOverlap(t *testing.T) {
 // was ahead. The messages that the client may have seen are redelivered with the redelivered flag.
 func TestSeenAfterClockAhead(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{Now: laggingClock(time.Hour)})
+		n, address := serve(t, master.Config{}, Options{Now: laggingClock(time.Hour)})
 		p := login(t, address, "c", failover(false))
 		p.send("q", "1")
 		p.consume("q", 1, 1)
@@ -217,7 +218,7 @@ func testReplayWithoutAcks(t *testing.T, stall time.Duration) {
 // transaction that may have lost its acknowledgements is refused.
 func TestEmptyTransactionAfterReconnect(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		for _, c := range []struct {
 			id, provider       string
 			reconnect, refused bool
@@ -245,7 +246,7 @@ func TestEmptyTransactionAfterReconnect(t *testing.T) {
 // consumers in one session. The commit must not consume only the second consumer's message.
 func TestReplayWithOneOfTwoAcknowledgements(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c", failover(false))
 		p.send("a", "1")
 		p.send("b", "2")
@@ -287,7 +288,7 @@ func TestRefusedSendInAStalledReplay(t *testing.T) {
 
 func testRefusedReplay(t *testing.T, stall time.Duration) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		reply := &wire.Destination{Kind: wire.TypeTempQueue, Name: "requester:1"}
 		login(t, address, "requester").mustSucceed(&wire.DestinationInfo{Destination: reply})
 		p, tx := login(t, address, "c", failover(false)), &wire.LocalTransactionID{Value: 1}

@@ -3,7 +3,7 @@ package openwire
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -21,7 +21,7 @@ func TestCommitFindsAllWork(t *testing.T) {
 		},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p, tx := login(t, address, "c"), &wire.LocalTransactionID{Value: 1}
 			first, second := p.message("q", "1"), p.message("q", "2")
 			first.TransactionID, second.TransactionID = tx, tx
@@ -37,7 +37,7 @@ func TestCommitFindsAllWork(t *testing.T) {
 
 func TestTransactionBeyondTheLimitCannotCommit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		var all []wire.Data
 		for i := range int64(maxTransactions + 1) {
@@ -61,7 +61,7 @@ func TestBranchWithARefusedSendCannotEnd(t *testing.T) {
 		users.Add("ann", "secret", "users")
 		users.Add("bob", "secret", "users")
 		g := &access.Guard{Login: users}
-		_, address := serve(t, broker.Config{Access: func() *access.Guard { return g }}, Options{})
+		_, address := serve(t, master.Config{Access: func() *access.Guard { return g }}, Options{})
 		user := func(name string) *peer {
 			return login(t, address, name, func(i *wire.ConnectionInfo) { i.UserName, i.Password = name, "secret" })
 		}
@@ -78,7 +78,7 @@ func TestBranchWithARefusedSendCannotEnd(t *testing.T) {
 
 func TestCommitOfAnUnknownTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.finish(1, wire.Begin)
 		p.finish(1, wire.CommitOnePhase) // empty

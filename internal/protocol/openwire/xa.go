@@ -100,7 +100,7 @@ var errIgnored = errors.New("the XA branch already contains the command or is ro
 
 // branch begins or joins a branch, and returns its transaction if it is still open. Every command checks
 // for a replay, because the broker may have refused the report at the Begin.
-func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.Tx, error) {
+func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (broker.Tx, error) {
 	if c.bridge != "" { // its messages name no sender, so any user could roll the branch back
 		return nil, xaError(invalid("a network bridge cannot use XA transactions"))
 	}

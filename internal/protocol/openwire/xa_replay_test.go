@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -56,7 +56,7 @@ func TestXAReplayDetection(t *testing.T) {
 func TestJoinedBranchesAfterReconnect(t *testing.T) {
 	for replayed, votes := range map[int][]string{0: {"100", "100", "vote 0"}, 1: {"100", "vote 0"}, maxHeldEnds + 2: {"100", "vote 0"}} {
 		solo.Run(t, fmt.Sprint(replayed, " replayed"), func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			owner, sender := login(t, address, "owner"), login(t, address, "sender", failover(true))
 			for i := range replayed {
 				old := branchID(fmt.Sprint("old", i))
@@ -82,7 +82,7 @@ func TestJoinedBranchesAfterReconnect(t *testing.T) {
 // The time that a large message takes to arrive does not make the next replayed branch a new one.
 func TestSlowReplay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c", failover(true))
 		m := p.message("out", "slow")
 		m.TransactionID = &wire.LocalTransactionID{Value: 1}
@@ -134,7 +134,7 @@ func TestManyRepeatedBranches(t *testing.T) {
 		t.Skip("make test-store runs this large test")
 	}
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c", failover(true))
 		var replay []wire.Data
 		for i := range 10_001 {
@@ -152,7 +152,7 @@ func TestManyRepeatedBranches(t *testing.T) {
 // transaction manager's recovery.
 func TestReplayBehindBlockedCommit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p, x, y := login(t, address, "c", failover(false)), branchID("x"), branchID("y")
 		p.send("out", "first")
 		p.send("in", "1", "2")
@@ -190,7 +190,7 @@ func TestReplayBehindBlockedCommit(t *testing.T) {
 
 func TestReplayedRollbackDoesNotEndTheReplay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, a, b := login(t, address, "c", failover(true)), branchID("a"), branchID("b")
 		replay := []*wire.TransactionInfo{{TransactionID: a, Step: wire.Begin}, {TransactionID: a, Step: wire.Prepare}, {TransactionID: a, Step: wire.Rollback}, {TransactionID: b, Step: wire.Begin}}
 		for _, command := range replay {
@@ -208,7 +208,7 @@ func TestReplayedRollbackDoesNotEndTheReplay(t *testing.T) {
 func TestReplayedTransactionMayLackAcksOfAConnectionConsumer(t *testing.T) {
 	for from, wantRefusal := range map[wire.Destination]bool{{Kind: wire.TypeQueue, Name: "in"}: true, {Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.TempQueue"}: false} {
 		solo.Run(t, from.Name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, Options{})
+			_, address := serve(t, master.Config{}, Options{})
 			p, tx := login(t, address, "c", failover(true)), &wire.LocalTransactionID{Value: 1}
 			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1}, Destination: &from})
 			m := p.message("out", "result")
@@ -227,9 +227,9 @@ func TestReplayedTransactionMayLackAcksOfAConnectionConsumer(t *testing.T) {
 func TestReplayedBranchStaysRollbackOnly(t *testing.T) {
 	for name, change := range map[string]func(*solo.Node){"no change": func(*solo.Node) {}, "transfer": (*solo.Node).Transfer, "failover": (*solo.Node).Crash} {
 		t.Run(name, func(t *testing.T) {
-			n := solo.Start(t, broker.Config{})
+			n := solo.Start(t, master.Config{})
 			slave := n.AddEdge("slave")
-			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) })
+			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave, Options{}) })
 			x := branchID("x")
 			inBranch := func(p *peer, text string) *wire.Message {
 				m := p.message("out", text)
@@ -266,7 +266,7 @@ func TestReplayedBranchStaysRollbackOnly(t *testing.T) {
 
 func TestWorkUnderThePreparedIDIsNotConfirmed(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		x, p := branchID("x"), login(t, address, "c")
 		p.sendInBranch(x, "first")
 		p.steps(x, wire.Prepare, "vote 0")
@@ -299,7 +299,7 @@ func TestWorkUnderThePreparedIDIsNotConfirmed(t *testing.T) {
 // The master keeps the ids of abandoned branches, so their size needs a limit.
 func TestLongXid(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p, begin := login(t, address, "c"), &wire.TransactionInfo{TransactionID: branchID(strings.Repeat("x", 1<<20))}
 		begin.ResponseRequired = true
 		p.write(begin)
@@ -312,7 +312,7 @@ func TestReusedIDLeavesThePreparedBranch(t *testing.T) {
 	for _, reconnected := range []bool{false, true} {
 		for last, want := range map[wire.TransactionStep][]string{wire.CommitTwoPhase: {"first", "last"}, wire.Rollback: {"last"}} {
 			solo.Run(t, fmt.Sprint(reconnected, last), func(t *testing.T) {
-				n, address := serve(t, broker.Config{}, Options{})
+				n, address := serve(t, master.Config{}, Options{})
 				x, p := branchID("x"), login(t, address, "c")
 				p.sendInBranch(x, "first")
 				p.steps(x, wire.Prepare, "vote 0")
@@ -339,7 +339,7 @@ func TestReusedIDLeavesThePreparedBranch(t *testing.T) {
 // A Begin that follows its branch's commit would open the branch again.
 func TestBeginOvertakesABlockedCommand(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p, x := login(t, address, "c"), branchID("x")
 		p.send("out", "creates the queue")
 		n.Hold(true, false)
@@ -364,7 +364,7 @@ func TestReplayIsNoReuse(t *testing.T) {
 		"a reuse after some time": {func(*peer) { time.Sleep(2 * time.Minute) }, "-6", "1 branches"},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			x, p := branchID("x"), login(t, address, "c", failover(false))
 			p.sendInBranch(x, "first")
 			p.steps(x, wire.Prepare, "vote 0")
@@ -384,7 +384,7 @@ func TestReplayIsNoReuse(t *testing.T) {
 func TestReuseSurvivesAFailover(t *testing.T) {
 	for last, want := range map[wire.TransactionStep][]string{wire.CommitTwoPhase: {"first", "last"}, wire.Rollback: {"last"}} {
 		solo.Run(t, fmt.Sprint(last), func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			x, p := branchID("x"), login(t, address, "c")
 			p.sendInBranch(x, "first")
 			p.steps(x, wire.Prepare, "vote 0", wire.Begin, "-6", wire.End, "done")
@@ -404,7 +404,7 @@ func TestReuseSurvivesAFailover(t *testing.T) {
 func TestWarningForABranchWithoutItsAcknowledgements(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		_, address := serve(t, broker.Config{}, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		_, address := serve(t, master.Config{}, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		p := login(t, address, "c", failover(true))
 		p.send("in", "1", "2", "3", "4")
 		p.consume("in", 1, 10)
@@ -434,7 +434,7 @@ func TestWarningForABranchWithoutItsAcknowledgements(t *testing.T) {
 // The .NET client replays its acknowledgements too. They neither reuse a prepared id nor end the replay.
 func TestReplayedAcknowledgementsOfPreparedBranches(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		p := loginWith(t, address, "c", dotNetOptions, failover(false))
 		p.send("in", "0", "1")
 		p.consume("in", 1, 10)
@@ -464,7 +464,7 @@ func TestReplayedAcknowledgementsOfPreparedBranches(t *testing.T) {
 func TestLocalReplayContinuesAfterAnAcknowledgement(t *testing.T) {
 	for _, kind := range []wire.AckType{wire.AckDelivered, wire.AckStandard, wire.AckIndividual} {
 		solo.Run(t, fmt.Sprint(kind), func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			p := loginWith(t, address, "c", dotNetOptions, failover(false))
 			p.send("in", "1")
 			p.consume("in", 1, 10)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -111,7 +111,7 @@ func TestOldCopyIsNotConsumedOutsideItsBranch(t *testing.T) {
 // TestBranchSteps sends the operations of a transaction manager in valid and invalid orders.
 func TestBranchSteps(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("in", "1")
 		p.consume("in", 1, 10)
@@ -157,7 +157,7 @@ func TestBranchSteps(t *testing.T) {
 // unprepared branch is incomplete and is rolled back.
 func TestRepeatedBranch(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("in", "1", "2")
 		p.consume("in", 1, 10)
@@ -206,7 +206,7 @@ func TestRepeatedBranch(t *testing.T) {
 // A client replays a branch whose commit it has repeated. It waits only for the answer to the commit.
 func TestReplayOfACommittedBranch(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		x, p := branchID("x"), login(t, address, "c")
 		p.sendInBranch(x, "once")
 		p.steps(x, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
@@ -224,7 +224,7 @@ func TestReplayOfACommittedBranch(t *testing.T) {
 
 func TestIDOfAPreparedBranchIsRefusedAfterTheReplay(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		x, p := branchID("x"), login(t, address, "c")
 		p.sendInBranch(x, "once")
 		p.steps(x, wire.Prepare, "vote 0")
@@ -240,7 +240,7 @@ func TestIDOfAPreparedBranchIsRefusedAfterTheReplay(t *testing.T) {
 
 func TestBridgeCannotBeginABranch(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := dial(t, address, wire.Options{})
 		p.write(&wire.BrokerInfo{BrokerName: "other", NetworkConnection: true})
 		p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
@@ -275,7 +275,7 @@ func TestSharedBranch(t *testing.T) {
 	} {
 		for _, step := range []wire.TransactionStep{wire.Prepare, wire.CommitOnePhase} {
 			solo.Run(t, fmt.Sprint(name, step), func(t *testing.T) {
-				n, address := serve(t, broker.Config{}, Options{})
+				n, address := serve(t, master.Config{}, Options{})
 				c, d, x := login(t, address, "c", failover(false)), login(t, address, "d", failover(false)), branchID("x")
 				began := c.command
 				c.sendInBranch(x, "1")
@@ -302,7 +302,7 @@ func TestSharedBranch(t *testing.T) {
 func TestResentOnePhaseCommitReportsNoRollback(t *testing.T) {
 	for _, replayed := range []bool{false, true} {
 		solo.Run(t, fmt.Sprint("replayed ", replayed), func(t *testing.T) {
-			n, address := serve(t, broker.Config{}, Options{})
+			n, address := serve(t, master.Config{}, Options{})
 			c, d, x := login(t, address, "c", failover(false)), login(t, address, "d", failover(false)), branchID("x")
 			began := c.command
 			c.sendInBranch(x, "1")
@@ -325,7 +325,7 @@ func TestResentOnePhaseCommitReportsNoRollback(t *testing.T) {
 // the branch.
 func TestAbandonedBranch(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		c, d, x := login(t, address, "c"), login(t, address, "d"), branchID("x")
 		d.send("in", "1")
 		d.consume("in", 1, 10)
@@ -352,9 +352,9 @@ func TestAbandonedBranch(t *testing.T) {
 // A failure or withdrawal may still be on its way, and the transaction manager may commit through another node.
 func TestEndWaitsForTheMaster(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, _ := serve(t, broker.Config{}, Options{})
+		n, _ := serve(t, master.Config{}, Options{})
 		slave := n.AddEdge("slave")
-		p := login(t, n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) }), "id")
+		p := login(t, n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave, Options{}) }), "id")
 		x := branchID("x")
 		p.steps(x, wire.Begin, "done")
 		slave.LoseRequests()
@@ -369,7 +369,7 @@ func TestEndWaitsForTheMaster(t *testing.T) {
 // looks the same if the application has processed those messages again, so the branch must not commit.
 func TestRangeWithTheMessageOfAnotherBranchFails(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, master.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1", "2")
 		p.consume("q", 1, 10)
@@ -391,7 +391,7 @@ func TestRangeWithTheMessageOfAnotherBranchFails(t *testing.T) {
 // after the rollback. Only one of the two consumers may commit it.
 func TestAbandonedBranchKeepsNoNonPersistentMessage(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		n, address := serve(t, broker.Config{}, Options{})
+		n, address := serve(t, master.Config{}, Options{})
 		if n.KeepClients(); !n.ThroughEdge() {
 			t.Skip("the transfer closes a direct connection")
 		}

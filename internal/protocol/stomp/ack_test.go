@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -45,7 +46,7 @@ func TestCumulativeAckAfterANackInOneTransaction(t *testing.T) {
 // The cumulative acknowledgement of b skips the message that a holds. b acknowledges it after the abort of a.
 func TestAckAfterAnotherTransactionAborts(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
 		for range 2 {
@@ -78,7 +79,7 @@ func TestAckOfAMessageThatATransactionHolds(t *testing.T) {
 		"in another transaction": {other, "result"},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			c := h.login()
 			c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client-individual\n\n^@SEND\ndestination:/queue/q\npersistent:true\n\nm^@")
 			c.want(frame.Message)
@@ -103,7 +104,7 @@ func pendingIn(h *testServer, name string) int {
 
 func TestAckAfterUnsubscribeFailsItsTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c := h.dial()
 		c.send("CONNECT\n\n^@")
 		c.want(frame.Connected)
@@ -122,7 +123,7 @@ func TestAckAfterUnsubscribeFailsItsTransaction(t *testing.T) {
 func TestCumulativeAckFollowsAnAbort(t *testing.T) {
 	for name, hold := range map[string]bool{"free": false, "blocked": true} {
 		solo.Run(t, name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			c := h.login()
 			c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
 			for range 2 {
@@ -147,7 +148,7 @@ func TestCumulativeAckFollowsAnAbort(t *testing.T) {
 // No ABORT waits, so the ACK has to overtake the blocked SEND.
 func TestCumulativeAckOvertakesBesideATransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		h := newTestServer(t, master.Limits{InFlight: 4 << 10}, nil)
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
 		for range 2 {
@@ -169,7 +170,7 @@ func TestCumulativeAckOvertakesBesideATransaction(t *testing.T) {
 func TestAutoAckAfterUnrelatedUnsubscribe(t *testing.T) {
 	for name, extra := range map[string]string{"control": "", "unsubscribed": "SUBSCRIBE\nid:o\ndestination:/queue/empty\nack:client\n\n^@UNSUBSCRIBE\nid:o\n\n^@"} {
 		solo.Run(t, name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			c := h.dial()
 			c.send("CONNECT\naccept-version:1.1\nhost:x\n\n^@")
 			c.want(frame.Connected)
@@ -187,7 +188,7 @@ func TestAutoAckAfterUnrelatedUnsubscribe(t *testing.T) {
 // The second commit fails, and its ERROR waits behind the first commit while the third runs.
 func TestCumulativeAckSkipsAFailedCommit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/in\nack:client\n\n^@")
 		for range 3 {
@@ -214,7 +215,7 @@ func TestCumulativeAckSkipsAFailedCommit(t *testing.T) {
 // The copies of a message have one id, and an ACK of STOMP 1.0 names no subscription.
 func TestAckWithoutSubscriptionTakesTheFirstCopy(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c := h.dial()
 		c.send("CONNECT\n\n^@")
 		c.want("CONNECTED")
@@ -240,7 +241,7 @@ func TestAckWithoutSubscriptionTakesTheFirstCopy(t *testing.T) {
 func TestAckOfPaddedMessageID(t *testing.T) {
 	for _, version := range []string{"1.0", "1.1"} {
 		solo.Test(t, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			c := h.dial()
 			c.send("CONNECT\naccept-version:" + version + "\n\n^@SUBSCRIBE\nid:s\nack:client\ndestination:/queue/q\n\n^@")
 			c.want("CONNECTED")

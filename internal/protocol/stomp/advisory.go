@@ -19,7 +19,7 @@ type advisory struct {
 
 func advisoryOf(m *message.Message) advisory {
 	a := advisory{Message: m}
-	if e, ok := m.Attached.(*broker.Event); ok {
+	if e, ok := m.Attached.(*broker.Advisory); ok {
 		a.about = e.Message
 	}
 	return a

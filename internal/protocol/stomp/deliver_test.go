@@ -26,7 +26,7 @@ func TestHeadersFromOtherProtocols(t *testing.T) {
 		"omitted body":         {mapMessage(t).With("transformation", "jms-byte"), "transformation", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, d := &session{version: frame.V10}, &broker.Delivery{Message: payload.Portable(c.m), Sub: new(broker.Subscription)}
+			s, d := &session{version: frame.V10}, &broker.Delivery{Message: payload.Portable(c.m)}
 			b := frame.Close(s.appendMessage(nil, &subscription{transformation: "jms-byte"}, d), deliveredBody(d))
 			if f, err := frame.NewReader(bytes.NewReader(b)).Read(); err != nil || f.Value(c.header) != c.want {
 				t.Errorf("want %s:%s, got %q, %v", c.header, c.want, b, err)

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -21,7 +21,7 @@ func TestDismissedConnectionLosesNoSend(t *testing.T) {
 		"browser": "/queue/browsed\nbrowser:true", "temporary queue": "/temp-queue/replies", "non-durable subscription": "/topic/news",
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			if h.log.KeepClients(); !h.log.ThroughEdge() {
 				t.Skip("only an edge holds requests")
 			}
@@ -65,7 +65,7 @@ func (c slowWriter) Write(b []byte) (int, error) {
 
 func TestAutomaticAcknowledgementPrecedesTheClose(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		next := h.login()
 		h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, slowWriter{conn}, h.log.Clients(), h.opt) })
 		c := h.login()

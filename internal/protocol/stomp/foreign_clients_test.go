@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/foreign"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -80,7 +80,7 @@ func TestForeignClients(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			solo.TestOverTCP(t, func(t *testing.T) {
-				h := newTestServer(t, broker.Limits{}, nil)
+				h := newTestServer(t, master.Limits{}, nil)
 				at := h.address
 				confirmed := 0
 				sent := drive(t, program, func(e event) {

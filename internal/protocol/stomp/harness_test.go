@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -30,13 +30,13 @@ type testServer struct {
 	ended   atomic.Int64 // number of Serve calls that have returned
 }
 
-func newTestServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
+func newTestServer(t testing.TB, limits master.Limits, change func(*Options)) *testServer {
 	t.Helper()
 	h := &testServer{t: t, opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}}
 	if change != nil {
 		change(&h.opt)
 	}
-	h.log = solo.Start(t, broker.Config{Limits: limits})
+	h.log = solo.Start(t, master.Config{Limits: limits})
 	h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = Serve(ctx, conn, h.log.Clients(), h.opt) // tests check only the client's view
 		h.ended.Add(1)

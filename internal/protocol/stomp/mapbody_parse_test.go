@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -15,7 +15,7 @@ const sentMap = `{"map":{"entry":[{"string":["a","b"]},{"string":"n","int":5},{"
 // A subscriber without a transformation receives the text of a map, whether or not it was converted.
 func TestSentMapKeepsItsText(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		c := newTestServer(t, broker.Limits{}, nil).login()
+		c := newTestServer(t, master.Limits{}, nil).login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@")
 		large := strings.Replace(sentMap, `"b"`, `"`+strings.Repeat("b", 5000)+`"`, 1)
 		for text, valid := range map[string]bool{sentMap: true, large: true, `{"a":1}`: false, `{"map":{"entry":{"int":1}}}`: false, strings.Repeat("[", 99): false} {

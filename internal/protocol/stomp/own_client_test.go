@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -18,7 +18,7 @@ import (
 func TestOwnClientLosesAndDuplicatesNothing(t *testing.T) {
 	solo.TestOverTCP(t, func(t *testing.T) {
 		const n = 2000
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		ctx := context.Background()
 		url := "failover:(stomp://" + h.address + ")?maxReconnectDelay=20"
 		c, err := client.Dial(ctx, url, client.Options{Window: 100, DialTimeout: time.Minute, HeartBeat: [2]time.Duration{-1, -1}})

@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -15,9 +15,9 @@ import (
 func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 	for name, change := range map[string]func(*solo.Node){"failover": (*solo.Node).Crash, "transfer": (*solo.Node).Transfer} {
 		solo.Run(t, name, func(t *testing.T) {
-			var cfg broker.Config
-			cfg.Virtual.Composites = []broker.Composite{{Destination: message.Destination{Kind: message.Topic, Name: "in"}, ForwardOnly: true,
-				Forward: []broker.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.b"}}}}}
+			var cfg master.Config
+			cfg.Virtual.Composites = []master.Composite{{Destination: message.Destination{Kind: message.Topic, Name: "in"}, ForwardOnly: true,
+				Forward: []master.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.b"}}}}}
 			h := &testServer{t: t, log: solo.Start(t, cfg)}
 			h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
 				_ = Serve(ctx, conn, h.log.Clients(), Options{IDPrefix: "ID:test"}) // the test checks only the client's view
@@ -49,9 +49,9 @@ func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 
 func TestRetainedThroughCompositeQueue(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		var cfg broker.Config
-		cfg.Virtual.Composites = []broker.Composite{{Destination: message.Destination{Kind: message.Queue, Name: "in"}, ForwardOnly: true,
-			Forward: []broker.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.a,t.b"}}}}}
+		var cfg master.Config
+		cfg.Virtual.Composites = []master.Composite{{Destination: message.Destination{Kind: message.Queue, Name: "in"}, ForwardOnly: true,
+			Forward: []master.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.a,t.b"}}}}}
 		h := &testServer{t: t, log: solo.Start(t, cfg)}
 		h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
 			_ = Serve(ctx, conn, h.log.Clients(), Options{IDPrefix: "ID:test"}) // the test checks only the client's view

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -26,7 +26,7 @@ func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		solo.Test(t, func(t *testing.T) {
 			users := map[string]string{}
-			h := newTestServer(t, broker.Limits{}, func(o *Options) {
+			h := newTestServer(t, master.Limits{}, func(o *Options) {
 				o.Login = func(login, passcode, _ string) (string, error) {
 					if len(users) > 0 && users[login] != passcode {
 						return "", errors.New("wrong passcode")

@@ -28,14 +28,14 @@ type session struct {
 	conn   net.Conn
 	remote string
 	id     string // connection ID, also the prefix of message and ack IDs
-	broker Broker
+	broker broker.Broker
 	reader *frame.Reader
 
 	// Set by CONNECT, constant afterwards.
 	version   frame.Version
 	clientID  string
 	user      string
-	bc        *broker.Conn
+	bc        broker.Conn
 	done      func(error) // handleResult, bound once to avoid allocations
 	ackDone   func(error) // handleAckResult, bound once to avoid allocations
 	connected bool
@@ -64,7 +64,7 @@ type session struct {
 	out writer
 }
 
-func newSession(conn net.Conn, b Broker, o Options) *session {
+func newSession(conn net.Conn, b broker.Broker, o Options) *session {
 	s := &session{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	s.out.s = s
 	s.Init(conn, &s.mu.Mutex, &s.out, s.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -24,7 +25,7 @@ func TestNothingLeavesWithoutTheLease(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var leased atomic.Bool
 		leased.Store(true)
-		h := newTestServer(t, broker.Limits{}, func(o *Options) { o.Leased = leased.Load })
+		h := newTestServer(t, master.Limits{}, func(o *Options) { o.Leased = leased.Load })
 		c := h.login("heart-beat:0,100")
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
 		c.want(frame.Receipt)
@@ -61,7 +62,7 @@ func TestNothingLeavesWithoutTheLease(t *testing.T) {
 // Heart-beating]. ActiveMQ disconnects a client after two to three intervals of silence.
 func TestHeartBeats(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		c, s := newTestServer(t, broker.Limits{}, nil).serve()
+		c, s := newTestServer(t, master.Limits{}, nil).serve()
 		c.send("CONNECT\naccept-version:1.2\nheart-beat:100,0\n\n^@")
 		c.want(frame.Connected)
 		for range 5 { // each heart-beat is in time, but the total exceeds the timeout
@@ -82,7 +83,7 @@ func TestHeartBeats(t *testing.T) {
 // frames are handled in order afterwards.
 func TestAcksOvertakeABlockedSend(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		h := newTestServer(t, master.Limits{InFlight: 4 << 10}, nil)
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client-individual\nactivemq.prefetchSize:1\n\n^@")
 		for i := range 2 {
@@ -115,7 +116,7 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 // of another subscription still overtakes.
 func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		h := newTestServer(t, master.Limits{InFlight: 4 << 10}, nil)
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SUBSCRIBE\nid:o\ndestination:/queue/o\nack:client\nactivemq.prefetchSize:1\n\n^@")
 		for i, queue := range []string{"a", "a", "o"} {
@@ -142,7 +143,7 @@ func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
 func TestRefusedAcksBesideTransactions(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const many = 1000
-		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		h := newTestServer(t, master.Limits{InFlight: 4 << 10}, nil)
 		c := h.login()
 		h.log.Hold(true, false) // persistent messages stay in flight
 		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
@@ -162,7 +163,7 @@ func TestRefusedAcksBesideTransactions(t *testing.T) {
 // messages are enqueued afterwards.
 func TestDisconnectDuringBlockedSend(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		h := newTestServer(t, master.Limits{InFlight: 4 << 10}, nil)
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
 		c.want(frame.Message)
@@ -188,7 +189,7 @@ func TestDisconnectDuringBlockedSend(t *testing.T) {
 // A client that never reads does not delay other clients, and its connection ends cleanly.
 func TestSlowReaderBlocksOnlyItself(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		slow, good := h.login(), h.login()
 		slow.send("SUBSCRIBE\nid:s\ndestination:/topic/t\n\n^@")
 		good.send("SUBSCRIBE\nid:s\ndestination:/topic/t\nreceipt:s\n\n^@")
@@ -213,7 +214,7 @@ func TestSlowReaderBlocksOnlyItself(t *testing.T) {
 // errors that keep the connection open.
 func TestRefusedFrames(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
+		h := newTestServer(t, master.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
 		for in, want := range map[string]string{
 			"SEND\ndestination:/queue/q\nreceipt:r\n\n" + strings.Repeat("x", 200) + "^@": "Resource limit reached.",
 			"SEND\ndestination:/queue/q\ncontent-length:2147483648\n\n":                   "Malformed frame.",
@@ -240,7 +241,7 @@ func TestRefusedFrames(t *testing.T) {
 // A message that is resent with the same sequence number is confirmed but not stored again [M16].
 func TestSentTwiceIsKeptOnce(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c := h.login()
 		for i := range 3 {
 			c.send(fmt.Sprintf("SEND\ndestination:/queue/q\npersistent:true\nreceipt:%d\nquorate-producer:p\nquorate-sequence:%d\n\n%d^@", i, i/2+1, i))
@@ -258,7 +259,7 @@ func TestSentTwiceIsKeptOnce(t *testing.T) {
 // A client without sequence numbers can use the duplicate-id header instead.
 func TestSentTwiceUnderOneID(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c := h.login()
 		for i, where := range []string{"/queue/q", "/queue/q", "/queue/other", "/queue/q"} {
 			id := "id"
@@ -285,7 +286,7 @@ func TestSentTwiceUnderOneID(t *testing.T) {
 // The advisories about a connection describe it in a JSON body.
 func TestConnectionAdvisories(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		watcher := h.login()
 		watcher.send("SUBSCRIBE\nid:s\ndestination:/topic/ActiveMQ.Advisory.Connection\n\n^@")
 		synctest.Wait()
@@ -308,7 +309,7 @@ func TestConnectionAdvisories(t *testing.T) {
 func TestIdleConnectionsAreSmall(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const n = 500
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		conns := make([]*peer, n)
 		for i := range conns {
 			conns[i] = h.dial()
@@ -339,7 +340,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 }
 
 func BenchmarkSendAndReceive(b *testing.B) {
-	h := newTestServer(b, broker.Limits{}, nil)
+	h := newTestServer(b, master.Limits{}, nil)
 	c := h.login()
 	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
 	c.want(frame.Receipt)
@@ -374,7 +375,7 @@ func FuzzConversation(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		solo.Test(t, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			c := h.login()
 			go io.Copy(io.Discard, c)
 			c.Write(b)
@@ -392,7 +393,7 @@ func FuzzConversation(f *testing.F) {
 
 func TestReceiptPrecedesReplayedAdvisories(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		watcher := newTestServer(t, broker.Limits{}, nil).login()
+		watcher := newTestServer(t, master.Limits{}, nil).login()
 		watcher.send("SUBSCRIBE\nid:s\nreceipt:1\ntransformation:jms-advisory-xml\ndestination:/topic/ActiveMQ.Advisory.Connection\n\n^@")
 		watcher.want(frame.Receipt)
 		if f := watcher.want(frame.Message); !bytes.HasPrefix(f.Body, []byte("<ConnectionInfo>")) {
@@ -403,7 +404,7 @@ func TestReceiptPrecedesReplayedAdvisories(t *testing.T) {
 
 func TestDeadLetterHasNoDuplicateID(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		c := newTestServer(t, broker.Limits{}, nil).login()
+		c := newTestServer(t, master.Limits{}, nil).login()
 		c.send("SEND\ndestination:/queue/q\npersistent:true\nduplicate-id:1\n\n^@SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client-individual\n\n^@")
 		c.want("MESSAGE")
 		c.send("NACK\nid:${ack1}\n\n^@SUBSCRIBE\nid:2\ndestination:/queue/ActiveMQ.DLQ\n\n^@")
@@ -415,7 +416,7 @@ func TestDeadLetterHasNoDuplicateID(t *testing.T) {
 
 func TestRepetitionHasNoDuplicateID(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		c := newTestServer(t, broker.Limits{}, nil).login()
+		c := newTestServer(t, master.Limits{}, nil).login()
 		c.send("SEND\ndestination:/queue/q\nduplicate-id:1\nAMQ_SCHEDULED_PERIOD:1000\nAMQ_SCHEDULED_REPEAT:1\n\n^@SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
 		if id, ok := c.want("MESSAGE").Get("duplicate-id"); ok {
 			t.Errorf("the repetition has the duplicate-id %q", id)
@@ -425,7 +426,7 @@ func TestRepetitionHasNoDuplicateID(t *testing.T) {
 
 func TestLimitAtLoginIsLogged(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		serve := func(ctx context.Context, conn net.Conn, b *broker.Broker) { _ = Serve(ctx, conn, b, Options{}) }
+		serve := func(ctx context.Context, conn net.Conn, b broker.Broker) { _ = Serve(ctx, conn, b, Options{}) }
 		solo.WantLoggedLimit(t, serve, func(address, client string) {
 			c := (&testServer{t: t, address: address}).dial()
 			c.send("CONNECT\nclient-id:" + client + "\n\n^@")

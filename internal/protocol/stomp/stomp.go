@@ -27,11 +27,6 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// Broker is the part of the broker that a session uses.
-type Broker interface {
-	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-}
-
 // Options configure a connection. The zero value is usable.
 type Options struct {
 	// Server is the value of the server header, for example "ActiveMQ/5.15.3 (Quorate/1.0)". The
@@ -105,7 +100,7 @@ var connectionCount atomic.Uint64
 // Serve handles one STOMP connection until it ends, and then closes conn. It returns nil if the
 // client or the broker ended the connection normally, and the cause otherwise. If conn has a method
 // Established(), Serve calls it once the client has logged in.
-func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
+func Serve(ctx context.Context, conn net.Conn, b broker.Broker, o Options) error {
 	s := newSession(conn, b, o.withDefaults())
 	defer s.EndWith(ctx)()
 	s.read()

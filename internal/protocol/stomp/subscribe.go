@@ -34,7 +34,7 @@ type subscription struct {
 	durable        string // name of the durable subscription, if any
 	transformation string // the transformation header of SUBSCRIBE, which selects the text form of map messages
 	receipt        *reply // the reply to SUBSCRIBE, which precedes all messages; may be nil
-	source         *broker.Subscription
+	source         broker.Subscription
 	calls          sync.Mutex   // serializes Ack, Settle and Close, which the broker does not allow concurrently
 	unacked        []unacked    // in the order of delivery; guarded by session.mu
 	committed      uint64       // the newest delivery that a COMMIT has included; guarded by session.mu

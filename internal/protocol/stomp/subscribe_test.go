@@ -3,7 +3,7 @@ package stomp
 import (
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -19,7 +19,7 @@ func TestDurableKeepsTheDefinitionOfActiveMQ(t *testing.T) {
 		{"new noLocal header", "", "\nactivemq.noLocal:true", "live"},
 	} {
 		solo.Run(t, c.name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			request := func(p *peer, head, body string) {
 				p.send(head + "\nreceipt:r\n\n" + body + "^@")
 				p.want("RECEIPT")

@@ -13,12 +13,12 @@ const maxTransactions = 1000
 // the client until COMMIT. After ABORT they are not redelivered, and the client may acknowledge
 // them again, as in ActiveMQ.
 type transaction struct {
-	tx   *broker.Tx
+	tx   broker.Tx
 	subs map[*subscription]struct{} // subscriptions with acknowledgements in the transaction; guarded by session.mu
 }
 
 // brokerTx returns the broker's transaction, or nil if t is nil.
-func (t *transaction) brokerTx() *broker.Tx {
+func (t *transaction) brokerTx() broker.Tx {
 	if t == nil {
 		return nil
 	}

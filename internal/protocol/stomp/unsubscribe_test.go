@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -35,7 +35,7 @@ func (h *testServer) serveOn(clientEnd, serverEnd net.Conn) (*peer, *session) {
 // budget for unwritten deliveries. The test drops more than that budget.
 func TestDeliveriesWhileUnsubscribing(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
+		h := newTestServer(t, master.Limits{}, nil)
 		c, s := h.serve()
 		c.send("CONNECT\naccept-version:1.2\n\n^@")
 		c.want(frame.Connected)
@@ -85,7 +85,7 @@ func (c blockingConn) Write(p []byte) (int, error) {
 func TestAutoAckBeforeUnsubscribe(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		for _, closing := range []string{"UNSUBSCRIBE\nid:1\nreceipt:u\n\n^@", "DISCONNECT\nreceipt:u\n\n^@"} {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			clientEnd, serverEnd := net.Pipe()
 			written := make(chan struct{})
 			c, s := h.serveOn(clientEnd, blockingConn{serverEnd, written})
@@ -117,7 +117,7 @@ func TestAutoAckBeforeUnsubscribe(t *testing.T) {
 func TestResubscribeWhileWriting(t *testing.T) {
 	for name, to := range map[string]string{"queue": "/queue/q", "durable": "/topic/t\nactivemq.subscriptionName:d"} {
 		solo.Run(t, name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
+			h := newTestServer(t, master.Limits{}, nil)
 			c, _ := h.serve()
 			subscribe := "SUBSCRIBE\nid:1\nactivemq.prefetchSize:2\ndestination:" + to + "\n\n^@"
 			c.send("CONNECT\naccept-version:1.2\nclient-id:c\n\n^@")

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // Target starts a broker in this process and returns its OpenWire URL. Unless cfg has a clock, the
 // broker's clock stands still, so the cron job of the recorded stores is not delivered on any date.
-func Target(t testing.TB, cfg broker.Config) string {
+func Target(t testing.TB, cfg master.Config) string {
 	t.Helper()
 	if cfg.Now == nil {
 		started := time.Now()

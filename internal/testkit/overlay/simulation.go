@@ -106,12 +106,12 @@ func init() {
 `},
 
 	// The simulation checks that edges and relays keep no state that they no longer need.
-	{File: "internal/broker/edge_export.go"},
+	{File: "internal/broker/edge/export.go"},
 	{"internal/node/simulation.go", "", `package node
 
-import "github.com/quorate/quorate/internal/broker"
+import "github.com/quorate/quorate/internal/broker/master"
 
-func (n *Node) CheckIdle(master *broker.Broker) error { return n.edge.Load().relay.CheckIdle(master) }
+func (n *Node) CheckIdle(b *master.Broker) error { return n.edge.Load().relay.CheckIdle(b) }
 func (n *Node) CheckEmpty() error { return n.edge.Load().relay.CheckEmpty() }
 `},
 

@@ -3,7 +3,7 @@ package solo
 import (
 	"fmt"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/testkit/balances"
@@ -13,7 +13,7 @@ import (
 func (n *Node) checkBalances() {
 	err := balances.Verify(func() map[string]*console.Balance {
 		all := map[string]*console.Balance{}
-		n.Broker.Each(func(d *broker.DestinationStats) {
+		n.Broker.Each(func(d *master.DestinationStats) {
 			name := d.Destination.String()
 			if d.Durable != nil {
 				name += fmt.Sprintf(" (%q of %q)", d.Durable.Name, d.Durable.Client)

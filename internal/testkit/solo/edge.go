@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/edge"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // An Edge is an edge that sees the node's log and attaches itself to the node's broker.
 type Edge struct {
-	*broker.Edge
+	*edge.Edge
 	Name string
 
 	n                *Node
@@ -32,9 +34,9 @@ type Edge struct {
 func (n *Node) ThroughEdge() bool { return n.clientEdge != nil }
 
 // Clients returns the broker that protocol handlers must use; see Test.
-func (n *Node) Clients() *broker.Broker {
+func (n *Node) Clients() broker.Broker {
 	if n.clientEdge != nil {
-		return n.clientEdge.Broker()
+		return n.clientEdge.Edge
 	}
 	return n.Broker
 }
@@ -51,7 +53,7 @@ func (n *Node) KeepClients() {
 func (n *Node) AddEdge(name string) *Edge { return n.addEdge(name, false) }
 
 func (n *Node) addEdge(name string, closesWithMaster bool) *Edge {
-	e := &Edge{Edge: broker.NewEdge(n.cfg, name), Name: name, n: n}
+	e := &Edge{Edge: edge.New(n.cfg.Host(), name), Name: name, n: n}
 	e.closesWithMaster.Store(closesWithMaster)
 	n.edges.Lock()
 	n.edges.all = append(n.edges.all, e)
@@ -129,7 +131,7 @@ func (n *Node) Crash() {
 // Transfer is like Crash, but hands the volatile state over first.
 func (n *Node) Transfer() {
 	n.t.Helper()
-	n.Broker.BeginHandover(n.ctx, broker.HandoverOptions{})
+	n.Broker.BeginHandover(n.ctx, master.HandoverOptions{})
 	if _, err := n.Broker.HandOver(n.ctx); err != nil {
 		n.t.Fatal(err)
 	}

@@ -3,7 +3,8 @@ package solo
 import (
 	"slices"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/edge"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -46,10 +47,10 @@ func (e *Edge) observe(o store.Observation) {
 }
 
 // Replace gives the detached edge another configuration.
-func (e *Edge) Replace(cfg broker.Config) {
+func (e *Edge) Replace(cfg master.Config) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.Edge = broker.NewEdge(cfg, e.Name)
+	e.Edge = edge.New(cfg.Host(), e.Name)
 }
 
 // Held returns the number of proposals that are not applied yet.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -38,7 +38,7 @@ type Interruption struct {
 // InterruptEverywhere runs a scenario on a new node in virtual time: for each Ending, for each prefix
 // of the log entries of its operation, and both directly and through an edge that keeps its clients.
 // The scenario prepares its state, calls Interrupt once, and checks the result.
-func InterruptEverywhere(t *testing.T, cfg broker.Config, scenario func(*testing.T, *Interruption)) {
+func InterruptEverywhere(t *testing.T, cfg master.Config, scenario func(*testing.T, *Interruption)) {
 	bothWays(t, func(t *testing.T, s setting) {
 		endings := []Ending{Crash, Restart, Transfer}
 		if s.throughEdge {

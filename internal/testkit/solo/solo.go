@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memnet"
@@ -23,12 +24,12 @@ import (
 
 // A Node is a broker with its log.
 type Node struct {
-	Broker *broker.Broker
+	Broker *master.Broker
 	Store  *store.Store
 	Holes  atomic.Int32 // the number of damaged messages that the store reports to the broker
 
 	t          testing.TB
-	cfg        broker.Config
+	cfg        master.Config
 	clientEdge *Edge // nil if the clients connect directly
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -69,7 +70,7 @@ type proposal struct {
 }
 
 // Start returns a node that serves until the test ends. All fields of cfg are optional.
-func Start(t testing.TB, cfg broker.Config) *Node {
+func Start(t testing.TB, cfg master.Config) *Node {
 	t.Helper()
 	n := &Node{t: t, done: make(chan struct{})}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -150,9 +151,9 @@ func (l termLog) Propose(batch []byte, done func(any, error)) {
 	}
 }
 
-func (n *Node) newBroker(cfg broker.Config) *broker.Broker {
+func (n *Node) newBroker(cfg master.Config) *master.Broker {
 	cfg.Store = termStore{n.Store, termLog{n, cfg.MasterID}}
-	return broker.New(cfg)
+	return master.New(cfg)
 }
 
 // BecomeMaster starts a new term with this node as master, as an election does.
@@ -164,7 +165,7 @@ func (n *Node) BecomeMaster() {
 	n.mu.Unlock()
 	var b store.Batch
 	b.BeginTerm(term, 1, 1)
-	broker.MarkTerm(&b, n.cfg.MasterID, n.cfg.Gated)
+	master.MarkTerm(&b, n.cfg.MasterID, n.cfg.Gated)
 	applied := make(chan error, 1)
 	n.Store.Propose(&b, func(_ store.Result, err error) { applied <- err })
 	if err := <-applied; err != nil {
@@ -324,9 +325,9 @@ func (n *Node) apply() {
 
 // WantLoggedLimit checks that a protocol reports a login beyond maxConnectionsPerUser to the operator. The function login
 // logs the same user in at each call, and waits for the answer.
-func WantLoggedLimit(t *testing.T, serve func(context.Context, net.Conn, *broker.Broker), login func(address, client string)) {
+func WantLoggedLimit(t *testing.T, serve func(context.Context, net.Conn, broker.Broker), login func(address, client string)) {
 	t.Helper()
-	n := Start(t, broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{UserConnections: limits.PerUser{Default: 1}}}})
+	n := Start(t, master.Config{Limits: master.Limits{Quotas: &limits.Quotas{UserConnections: limits.PerUser{Default: 1}}}})
 	faults := make(chan error, 10)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) { serve(ctx, faultConn{conn, faults}, n.Clients()) })
 	login(address, "a")

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
@@ -35,7 +35,7 @@ type Station struct {
 }
 
 // New returns a master that serves until the test ends.
-func New(t testing.TB, cfg broker.Config) *Station {
+func New(t testing.TB, cfg master.Config) *Station {
 	t.Helper()
 	s := &Station{Node: solo.Start(t, cfg)}
 	s.Model = model.New(s, time.Now)
@@ -80,7 +80,7 @@ func (s *Station) isSlave() bool {
 }
 
 // Serving implements model.Node.
-func (s *Station) Serving() (*broker.Broker, error) {
+func (s *Station) Serving() (*master.Broker, error) {
 	if s.isSlave() {
 		return nil, console.ErrNotMaster
 	}

@@ -101,7 +101,7 @@ func (q *Queue) log(fill func(*store.Batch)) {
 
 // A Client collects its deliveries in Got. It closes its connection when the broker asks it to.
 type Client struct {
-	Conn *broker.Conn
+	Conn broker.Conn
 	Got  chan *broker.Delivery
 }
 
@@ -125,7 +125,7 @@ func (q *Queue) Connect(id string) *Client {
 }
 
 // Subscribe subscribes a client to the queue.
-func (q *Queue) Subscribe(c *Client, spec broker.Spec) *broker.Subscription {
+func (q *Queue) Subscribe(c *Client, spec broker.Spec) broker.Subscription {
 	q.Helper()
 	spec.Destination = q.destination()
 	sub, err := c.Conn.Subscribe(spec)

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -20,7 +20,7 @@ import (
 
 func dial(t *testing.T, o openwire.Options) net.Conn {
 	t.Helper()
-	n := solo.Start(t, broker.Config{})
+	n := solo.Start(t, master.Config{})
 	conn, err := net.Dial("tcp", n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, o) })) // the client observes any error
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestRoom(t *testing.T) {
 		ctx := testContext(t)
 		stall, release := make(chan struct{}), make(chan struct{})
 		defer close(release)
-		n := solo.Start(t, broker.Config{})
+		n := solo.Start(t, master.Config{})
 		clientConn, brokerConn := net.Pipe()
 		go func() {
 			_ = openwire.Serve(ctx, stalledConn{brokerConn, stall, release}, n.Broker, openwire.Options{Inactivity: -1})

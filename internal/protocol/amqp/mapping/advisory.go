@@ -13,7 +13,7 @@ import (
 // connection or a removal. It returns other messages unchanged.
 func withCommand(m *message.Message) *message.Message {
 	var about *message.Message
-	if e, ok := m.Attached.(*broker.Event); ok {
+	if e, ok := m.Attached.(*broker.Advisory); ok {
 		about = e.Message
 	}
 	a := payload.Advisory{Message: m}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/testkit/balances"
@@ -76,7 +76,7 @@ func (w *World) inspected() []*host {
 var errNoMaster = errors.New("there is no master")
 
 // inspect calls check for each inspected node. overlay.Simulation adds the methods that checks use.
-func (w *World) inspect(check func(node any, master *broker.Broker) error) error {
+func (w *World) inspect(check func(node any, ms *master.Broker) error) error {
 	m := w.master()
 	if m == nil {
 		return errNoMaster
@@ -98,16 +98,16 @@ func (w *World) checkIdle() error {
 			return fmt.Errorf("the master has applied %d of %d entries", st.Applied, st.Commit)
 		}
 	}
-	return w.inspect(func(node any, master *broker.Broker) error {
-		return node.(interface{ CheckIdle(*broker.Broker) error }).CheckIdle(master)
+	return w.inspect(func(node any, ms *master.Broker) error {
+		return node.(interface{ CheckIdle(*master.Broker) error }).CheckIdle(ms)
 	})
 }
 
 // checkEmpty returns an error if an edge or the master has any state of a client.
 func (w *World) checkEmpty() error {
 	type checked interface{ CheckEmpty() error }
-	return w.inspect(func(node any, master *broker.Broker) error {
-		return errors.Join(node.(checked).CheckEmpty(), any(master).(checked).CheckEmpty())
+	return w.inspect(func(node any, ms *master.Broker) error {
+		return errors.Join(node.(checked).CheckEmpty(), any(ms).(checked).CheckEmpty())
 	})
 }
 

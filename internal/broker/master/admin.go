@@ -1,0 +1,368 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// queueOpError returns the error of an operation on a queue: err itself, or an error if the store's
+// outcome shows that the queue was already deleted or is locked by a prepared transaction.
+func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
+	if err == nil && out.Code == store.NoQueue {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", box.dest)
+	}
+	if err == nil && out.Code == store.NotEmpty {
+		return errNotEmpty
+	}
+	if err == nil && out.Code == store.Locked {
+		return broker.Errorf(broker.KindInUse, op, "%s is in use by a prepared XA transaction", box.dest)
+	}
+	return err
+}
+
+// Pause stops dispatch from a queue until Resume. The pause survives a failover. Consumers can
+// still acknowledge, and producers can still send.
+func (b *Broker) Pause(ctx context.Context, name string) error {
+	return b.pause(ctx, "pause", name, true)
+}
+
+// Resume restarts dispatch from a paused queue.
+func (b *Broker) Resume(ctx context.Context, name string) error {
+	return b.pause(ctx, "resume", name, false)
+}
+
+func (b *Broker) pause(ctx context.Context, op, name string, paused bool) error {
+	ms, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return err
+	}
+	return ms.pause(ctx, op, box, paused)
+}
+
+func (ms *master) pause(ctx context.Context, op string, box *mailbox, paused bool) error {
+	var batch store.Batch
+	batch.Pause(box.id, paused)
+	out, err := ms.proposeAndWait(ctx, op, &batch, func(out store.Outcome, err error) {
+		if err == nil && out.Code == store.Done {
+			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.open().Pause(paused) }})
+		}
+	})
+	return queueOpError(op, box, out, err)
+}
+
+func (b *Broker) lookupQueue(op, name string) (*master, *mailbox, error) {
+	ms := b.current()
+	if ms == nil {
+		return nil, nil, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	box, err := ms.lookupQueue(op, name)
+	return ms, box, err
+}
+
+func (ms *master) lookupQueue(op, name string) (*mailbox, error) {
+	ms.registry.mu.RLock()
+	defer ms.registry.mu.RUnlock()
+	box := ms.registry.queues[name]
+	if box == nil {
+		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", message.Destination{Kind: message.Queue, Name: name})
+	}
+	return box, nil
+}
+
+// Create creates a queue or a topic unless it exists. It returns an error if the destination
+// exceeds a limit of its policy.
+func (b *Broker) Create(ctx context.Context, d message.Destination) error {
+	const op = "create"
+	ms := b.current()
+	if ms == nil {
+		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	d = ms.dotted(d)
+	if err := broker.CheckName(op, d); err != nil {
+		return err
+	}
+	consumerQueue := ms.rules().virtualTopics().feed(d) && withSingleTail(d) == d
+	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) && !consumerQueue || d.Composite() {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s: name a single queue or topic that is not temporary, without wildcards or commas", d)
+	}
+	if d.Kind == message.Topic {
+		return ms.registry.stored.declare(op, d)
+	}
+	_, err := ms.queueFor(ctx, op, d, creator{outsider: true})
+	return err
+}
+
+// lookupDurable returns the mailbox of a durable subscription.
+func (b *Broker) lookupDurable(op, client, name string) (*master, *mailbox, error) {
+	ms := b.current()
+	if ms == nil {
+		return nil, nil, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	reg := &ms.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if box := reg.subs[subscriber{client, name}]; box != nil {
+		return ms, box, nil
+	}
+	return ms, nil, broker.ActiveMQError(broker.KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
+}
+
+// CreateDurable creates a durable subscription without a connected client.
+func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) error {
+	const op = "subscribe"
+	ms := b.current()
+	if ms == nil {
+		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	if want.Client == "" || want.Name == "" {
+		return broker.Errorf(broker.KindInvalidArgument, op, "a durable subscription needs a client id and a name")
+	}
+	if strings.Contains(want.Topic, "?consumer.") {
+		return broker.Errorf(broker.KindInvalidArgument, op, "the topic %q has options, which belong to a consumer: remove them", broker.Clip(want.Topic))
+	}
+	ms.creating.Lock()
+	defer ms.creating.Unlock()
+	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
+		return broker.Errorf(broker.KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
+	}
+	if err := ms.checkSessionName(op, &want); err != nil {
+		return err
+	}
+	return ms.openDurable(ctx, want)
+}
+
+// openDurable opens and closes a consumer of a durable subscription, which it creates if necessary.
+func (ms *master) openDurable(ctx context.Context, want store.Subscription) error {
+	c := ms.internalConn(want.Client)
+	defer c.Close()
+	s, err := c.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: want.Topic}, DurableName: want.Name, Selector: want.Selector, NoLocal: want.NoLocal, Pull: true})
+	if err != nil {
+		return err
+	}
+	return c.await(ctx, func(done func(error)) error { s.Close(done); return nil })
+}
+
+// internalProtocol is the protocol of the connections that internalConn returns.
+const internalProtocol = "broker"
+
+// internalConn opens a connection for the broker's own use. The connection is not listed in
+// Connections. The caller must close it.
+func (ms *master) internalConn(client string) *localConn {
+	c := ms.newConn(broker.ConnInfo{ID: ms.name("ID:"), ClientID: client, Protocol: internalProtocol}, broker.DiscardOutlet{})
+	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
+	c.producerSet.named.Store(true) // suppresses producer advisories
+	return c
+}
+
+// await waits until a request is complete.
+func (c *localConn) await(ctx context.Context, request func(done func(error)) error) error {
+	ended := make(chan error, 1)
+	if err := request(func(err error) { ended <- err }); err != nil {
+		return err
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		return &broker.Error{Kind: broker.KindUnknown, Err: ctx.Err()}
+	case <-c.master.ctx.Done():
+		return &broker.Error{Kind: broker.KindUnknown, Detail: "the broker is stopping"}
+	}
+}
+
+// Post sends a message on an internal connection, and returns when the message is confirmed. It
+// returns the message's ID, which it generates if m has none. No permission is checked. With
+// Config.UserIDs, the message names the user of WithUser as its sender.
+func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err error) {
+	ms := b.current()
+	if ms == nil {
+		return "", &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "this node is not the master"}
+	}
+	c := ms.internalConn("")
+	defer c.Close()
+	operator, _ := ctx.Value(operatorKey{}).(string)
+	c.scheduledBy = byOperator + operator
+	if err := checkTarget("send", ms.dotted(m.Destination)); err != nil {
+		return "", err
+	}
+	o := *m
+	if o.ID == "" {
+		o.ID = c.ID() + ":1:1:1"
+	}
+	if ms.cfg.UserIDs {
+		o.UserID = userOf(ctx)
+	}
+	if action, _ := m.Property(propAction); (action == actionRemove || action == actionRemoveAll) && b.ChangesSchedules(m) {
+		return o.ID, b.discardJobs(ctx, m)
+	}
+	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
+	defer timing.AfterGrace(ctx, 5*time.Second, c.Close)()
+	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
+}
+
+// errNoRecipient refuses a copy that the routing rules lead nowhere, or that its recipients would discard as expired.
+var errNoRecipient = errors.New("the copy has no recipient")
+
+// postAll sends messages on an internal connection, and may modify them. It returns the number of
+// confirmed messages, and skips those without a recipient. The sends are pipelined, so that
+// one log flush covers many of them.
+func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int, err error) {
+	ms := b.current()
+	if ms == nil {
+		return 0, &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "this node is not the master"}
+	}
+	c := ms.internalConn("")
+	defer c.Close()
+	defer context.AfterFunc(ctx, c.Close)() // a send can block on flow control
+	ended, sent := make(chan error, len(all)), 0
+	for i, m := range all {
+		if m.ID == "" {
+			m.ID = fmt.Sprintf("%s:1:1:%d", c.ID(), i+1)
+		} else {
+			m = ms.asCopy(m)
+		}
+		if refused := c.sendTo(outgoing{msg: m, noDrop: true, copied: true}, nil, func(err error) { ended <- err }); refused == nil {
+			sent++
+		} else if !errors.Is(refused, errNoRecipient) {
+			err = refused
+			break
+		}
+	}
+	for range sent {
+		select {
+		case failed := <-ended:
+			if failed == nil {
+				done++
+			} else if err == nil {
+				err = failed
+			}
+		case <-ctx.Done():
+			return done, &broker.Error{Kind: broker.KindUnknown, Op: "send", Err: ctx.Err()}
+		case <-ms.ctx.Done():
+			return done, &broker.Error{Kind: broker.KindUnknown, Op: "send", Detail: "the broker is stopping"}
+		}
+	}
+	return done, err
+}
+
+// Copy sends copies of the selected messages to another destination, and returns their number.
+// Messages that arrive during the operation are not copied.
+func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.Destination) (int, error) {
+	const op = "copy"
+	ms, box, err := b.lookupQueue(op, name)
+	if err == nil {
+		to = ms.dotted(to)
+		err = checkTarget(op, to)
+	}
+	if err == nil && (ms.host.ManagesJobs(to) || ms.host.AnswersStatistics(to)) {
+		err = broker.Errorf(broker.KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)
+	}
+	if err == nil {
+		forward := forwardTo(ms, op, box.dest, to)
+		err = ms.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+			on, err := forward(ctx, m)
+			if err == nil && len(on.boxes) == 0 && !ms.reachesTopic(on.msg) {
+				return nil, nil
+			}
+			if err == nil && on.expiresUnseen() {
+				err = expiredError(op, to, "")
+			}
+			return on, err
+		}})
+	}
+	if err != nil {
+		return 0, err
+	}
+	done, selected := 0, 0
+	err = ms.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(ctx context.Context, page []Seen) error {
+		var copies []*message.Message
+		for _, seen := range page {
+			copies = append(copies, ms.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
+		}
+		n, err := b.postAll(ctx, copies)
+		done, selected = done+n, selected+len(page)
+		return err
+	})
+	if err == nil && done < selected {
+		err = broker.Errorf(broker.KindInvalidArgument, op, "%d of the %d messages were not copied, because no routing rule of %s selects them, or its policy would discard them as expired", selected-done, selected, to)
+	}
+	return done, err
+}
+
+// ErrNoConnection means that no connection has the given id.
+var ErrNoConnection = errors.New("no such connection")
+
+// Disconnect closes a connection. The client receives an error that says that an operator closed
+// it.
+func (b *Broker) Disconnect(id string) error {
+	ms := b.current()
+	if ms == nil {
+		return &broker.Error{Kind: broker.KindNotMaster, Op: "disconnect", Detail: "this node is not the master"}
+	}
+	ms.conns.Lock()
+	c := ms.conns.ids[id]
+	ms.conns.Unlock()
+	if c == nil {
+		return &broker.Error{Kind: broker.KindNotFound, Op: "disconnect", Detail: id, Err: ErrNoConnection}
+	}
+	c.Fail(broker.Errorf(broker.KindInternal, "disconnect", "an operator has closed the connection"))
+	return nil
+}
+
+// ResetStatistics resets the counters of a destination. If d is zero, it resets those of all
+// destinations and connections.
+func (b *Broker) ResetStatistics(d message.Destination) {
+	ms := b.current()
+	if ms == nil {
+		return
+	}
+	if !d.IsZero() {
+		q, t := ms.find(d)
+		switch {
+		case q != nil:
+			q.stats.reset()
+		case t != nil:
+			t.stats.reset()
+			t.durableStats.reset()
+		}
+		return
+	}
+	for _, q := range ms.registry.boxes() {
+		q.stats.reset()
+	}
+	for _, t := range ms.registry.allTopics() {
+		t.stats.reset()
+		t.durableStats.reset()
+	}
+	for _, c := range ms.connections() {
+		c.stats.reset()
+	}
+}
+
+// Holding returns the prepared XA branches that lock messages of a queue.
+func (b *Broker) Holding(name string) (all []store.Branch, err error) {
+	ms, box, err := b.lookupQueue("list transactions", name)
+	if err != nil {
+		return nil, err
+	}
+	return ms.holding(box), nil
+}
+
+func (ms *master) holding(box *mailbox) (all []store.Branch) {
+	for _, t := range ms.cfg.Store.Branches() {
+		if t.State == store.BranchPrepared && slices.ContainsFunc(ms.cfg.Store.Touches(t.Xid), func(t store.Touch) bool { return t.Queue == box.id }) {
+			all = append(all, t)
+		}
+	}
+	return all
+}

@@ -1,0 +1,335 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// Purge removes all pending messages of a queue. RestoreFromBin can restore them; see Review.
+// Unacknowledged deliveries stay with their consumers, but are not redelivered.
+func (b *Broker) Purge(ctx context.Context, name string) error {
+	ms, box, err := b.lookupQueue("purge", name)
+	if err != nil {
+		return err
+	}
+	if err := ms.handover.beginRemoval("purge"); err != nil {
+		return err
+	}
+	defer ms.handover.endRemoval()
+	return ms.discardAll(ctx, "purge", exit{box: box, reason: ReasonPurged}, func(x *exit) error {
+		if x.onlyEmpty {
+			out, err := store.Outcome{}, ms.syncLog(ctx) // proves that this node is still the master
+			if _, exists := ms.cfg.Store.Queue(box.id); !exists {
+				out.Code = store.NoQueue
+			}
+			return queueOpError("purge", box, out, err)
+		}
+		box.intake.purging.Add(1)
+		out, err := ms.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
+			defer box.intake.purging.Add(-1)
+			if err == nil {
+				x.applied(&out)
+				info, _ := ms.cfg.Store.Queue(box.id)
+				box.intake.purged.Store(uint64(info.Last))
+				box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
+			}
+		})
+		return queueOpError("purge", box, out, err)
+	})
+}
+
+// purge removes the messages of a logged purge from the mailbox's queue.Machine. A purge with the bin
+// drops no non-persistent message; see binVolatile. The mailbox's shard calls it.
+func (b *mailbox) purge(x *exit) {
+	defer b.gate.open()
+	b.shard.releaseHeld(b)
+	b.shard.master.retained.state.clear(b.id, delayPrefix)
+	b.forgetPurgedPins()
+	if b.machine == nil {
+		return
+	}
+	b.markSeen(append(b.machine.Outstanding(), b.machine.Returned()...))
+	if x.toBin {
+		b.purgeBin = cmp.Or(x.bin, b.purgeBin)
+		b.machine.PurgeStored(x.mark)
+		return
+	}
+	b.shard.perform(b) // write the pending spills before the spill is cleared
+	b.shard.clearSpill(b)
+	x.countVolatile(b.stats.volatile.Load() - int64(b.machine.Purge()))
+}
+
+// Delete deletes a queue with its messages. RestoreFromBin can restore them. A queue with consumers is
+// refused.
+func (b *Broker) Delete(ctx context.Context, name string) error {
+	const op = "delete"
+	ms, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return err
+	}
+	return ms.discardQueue(ctx, op, exit{box: box, reason: ReasonDeleted})
+}
+
+// checkUnused returns an error if a queue has consumers or prepared transactions.
+func (ms *master) checkUnused(op string, box *mailbox) error {
+	if box.stats.consumers.Load() > 0 {
+		return hasConsumersError(box.dest)
+	}
+	if box.intake.prepared.Load().orZero().messages > 0 || len(ms.holding(box)) > 0 {
+		return queueOpError(op, box, store.Outcome{Code: store.Locked}, nil)
+	}
+	return nil
+}
+
+// discardQueue deletes a queue that is not in use.
+func (ms *master) discardQueue(ctx context.Context, op string, x exit) error {
+	box := x.box
+	if ms.cfg.Bin.Keep > 0 { // a new consumer must not get messages that go to the bin
+		box.discarding.Add(1)
+		defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-1) }})
+	}
+	if err := ms.checkUnused(op, box); err != nil {
+		return err
+	}
+	return ms.discardAll(ctx, op, x, func(x *exit) error {
+		out, err := ms.deleteQueue(ctx, op, x)
+		return queueOpError(op, box, out, err)
+	})
+}
+
+func (c *localConn) Delete(d message.Destination, done func(error)) {
+	const op = "delete"
+	d = c.master.dotted(d)
+	asked := d
+	if d.Kind != message.Topic {
+		asked.Kind = message.Queue // the name is looked up among the queues
+	}
+	err := c.mayAll(access.Delete, asked)
+	if err != nil {
+	} else if d.Kind == message.Topic {
+		if err = c.master.checkNoSubscribers(op, d); err == nil {
+			err = c.master.forgetTopic(op, d.Name)
+		}
+	} else if box, none := c.master.lookupQueue(op, d.Name); none == nil {
+		err = c.deleteQueue(op, box)
+	}
+	c.submit(failedOp(op, done, err))
+}
+
+// deleteQueue deletes a queue for a client. The messages may be meant for other clients, so the
+// request is refused if the bin cannot keep them. A queue with a name such as
+// Consumer.CLIENT:QOS.VirtualTopic.X is the subscription of a stored session, which its own client
+// can always end.
+func (c *localConn) deleteQueue(op string, box *mailbox) error {
+	own := c.usesSessions() && session.IsQueue(box.name)
+	return c.master.discardQueue(c.reviewed(own), op, exit{box: box, reason: ReasonDeleted, actor: c.label})
+}
+
+// checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic
+// without them has no stored state to delete.
+func (ms *master) checkNoSubscribers(op string, d message.Destination) error {
+	reg := &ms.registry
+	reg.mu.RLock()
+	t := reg.topics[d.Name]
+	reg.mu.RUnlock()
+	if t != nil && t.subscribers.Load() != nil {
+		return hasConsumersError(d)
+	}
+	if len(reg.durablesOf(d.Name)) > 0 {
+		return broker.Errorf(broker.KindInUse, op, "%s has durable subscriptions", d)
+	}
+	return nil
+}
+
+func hasConsumersError(d message.Destination) error {
+	return broker.ActiveMQError(broker.KindInUse, "Destination still has an active subscription: %s", d)
+}
+
+func (c *localConn) DeleteUnused(queue string, done func(error)) {
+	const op = "delete"
+	c.submit(failedOp(op, done, c.deleteUnused(op, queue)))
+}
+
+func (c *localConn) deleteUnused(op, queue string) error {
+	if err := c.mayAll(access.Delete, message.Destination{Kind: message.Queue, Name: queue}); err != nil {
+		return err
+	}
+	ms := c.master
+	box, err := ms.lookupQueue(op, queue)
+	if err != nil {
+		return err
+	}
+	if !box.unused() {
+		return broker.Errorf(broker.KindInUse, op, "%s has consumers or messages", box.dest)
+	}
+	err = ms.exitIfEmpty(op, exit{box: box, reason: ReasonDeleted}, func(x *exit) error {
+		out, err := ms.deleteQueue(c.Ctx, op, x)
+		return queueOpError(op, box, out, err)
+	})
+	if errors.Is(err, errNotEmpty) {
+		return broker.Errorf(broker.KindInUse, op, "%s has messages", box.dest)
+	}
+	return err
+}
+
+// queueDeleted updates the master's state after the log has applied the deletion of a queue.
+func (ms *master) queueDeleted(name string, box *mailbox) {
+	ms.registry.mu.Lock()
+	if ms.registry.queues[name] == box {
+		ms.registry.dropQueue(box)
+	}
+	ms.registry.mu.Unlock()
+	ms.registry.resources.release(&box.charge)
+	box.end(ReasonDeleted)
+	ms.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
+}
+
+// DeleteTopic deletes a topic that has no subscriptions.
+func (b *Broker) DeleteTopic(name string) error {
+	const op = "delete"
+	ms, d := b.current(), message.Destination{Kind: message.Topic, Name: name}
+	if ms == nil {
+		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	<-ms.registry.stored.restored
+	if _, t := ms.find(d); t == nil {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
+	}
+	if err := ms.checkNoSubscribers(op, d); err != nil {
+		return err
+	}
+	return ms.forgetTopic(op, name)
+}
+
+// DeleteDurable deletes a durable subscription with its pending messages. RestoreFromBin can restore
+// them. An active subscription is refused. So is one to which a prepared XA branch sends, unless the
+// request is forced.
+func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
+	ms, box, err := b.lookupDurable("unsubscribe", client, name)
+	if err != nil {
+		return err
+	}
+	return ms.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ReasonDeleted})
+}
+
+// discardVia is the path of every request whose messages belong in the bin. It refuses the request
+// if the bin cannot keep them. Otherwise it calls remove. toBin is false only if the bin is disabled,
+// or the request is forced or a subscription owner's. remove writes up to copied bytes of v to the disk.
+func (ms *master) discardVia(ctx context.Context, op string, v volume, copied int64, remove func(toBin bool) error) error {
+	review, toBin := ReviewOf(ctx), ms.cfg.Bin.Keep > 0
+	others := ms.removalBins.arriving.Add(v.bytes) - v.bytes
+	defer ms.removalBins.arriving.Add(-v.bytes)
+	if toBin {
+		err := ms.checkBin(v.bytes, copied, others)
+		if toBin = err == nil; !toBin && review.owner {
+			ms.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
+		} else if !toBin && !review.Force {
+			return broker.Errorf(broker.KindResourceLimit, op, "nothing was changed, because the bin cannot keep the %d messages: %v%s", v.messages, err, review.forceHint("destroys them"))
+		}
+	}
+	if err := review.proceed(v.messages, !toBin); err != nil {
+		return err
+	}
+	return remove(toBin)
+}
+
+// binGrace is how long no request may displace an entry from a full bin.
+const binGrace = time.Hour
+
+// checkBin returns the reason why the bin cannot take further bytes, of which copied bytes need new disk
+// space. Running requests add arriving bytes.
+func (ms *master) checkBin(bytes, copied, arriving int64) error {
+	if ms.diskNeedsBinSpace(0) {
+		return errors.New("the disk is full")
+	}
+	if ms.diskNeedsBinSpace(copied) {
+		return fmt.Errorf("the disk is too full for a copy of %d bytes", copied)
+	}
+	free := ms.binLimit() - arriving
+	for _, q := range ms.cfg.Store.InBin() {
+		if ms.cfg.Now().Sub(time.UnixMilli(q.Binned.Wall)) < min(binGrace, ms.cfg.Bin.Keep) {
+			free -= int64(q.Bytes)
+		}
+	}
+	if bytes > free {
+		return fmt.Errorf("they have %d bytes, and binLimit leaves %d", bytes, max(free, 0))
+	}
+	return nil
+}
+
+// discardAll takes all messages out of a mailbox, by a purge or a deletion. propose logs the exit.
+//
+// An empty mailbox does not need the bin, and leaves no entry there. Its exit has onlyEmpty
+// set, and is repeated with the bin if propose returns errNotEmpty.
+func (ms *master) discardAll(ctx context.Context, op string, x exit, propose func(*exit) error) error {
+	box, review := x.box, ReviewOf(ctx)
+	if err := review.checkInternal(op, box); err != nil {
+		return err
+	}
+	if x.user = userOf(ctx); x.actor == nil {
+		x.actor = operatorLabel(x.user)
+	}
+	if x.reason.fate() != fateBin {
+		return propose(&x)
+	}
+	if err := ms.checkDamageStays(op, review); err != nil {
+		return err
+	}
+	var prepared, held int64 // messages that the bin cannot keep
+	if box.durable != nil {
+		prepared = box.intake.prepared.Load().orZero().messages
+	}
+	if x.reason != ReasonPurged {
+		held = ms.orphanAcks.countVolatile(box)
+	}
+	switch hasBin := ms.cfg.Bin.Keep > 0; {
+	case review.mayDestroy():
+	case prepared > 0 && (hasBin || !review.client):
+		return broker.Errorf(broker.KindInUse, op, "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
+	case held > 0 && hasBin:
+		return broker.Errorf(broker.KindInUse, op, "%s has non-persistent messages in an open transaction, which the bin cannot keep: end the transaction first%s", box.dest, review.forceHint("destroys them"))
+	}
+	defer review.destroys(prepared, held)
+	if box.shard.runAndWait(ms.ctx, func() {}) != nil { // the shard counts the confirmed non-persistent messages
+		return broker.NotServing()
+	}
+	v := box.volume()
+	if v.messages == 0 {
+		if err := review.proceed(0, false); err != nil {
+			return err
+		}
+		if err := ms.exitIfEmpty(op, x, propose); !errors.Is(err, errNotEmpty) {
+			return err
+		}
+		v = box.volume()
+	}
+	return ms.discardVia(ctx, op, v, box.stats.volatileBytes.Load(), func(toBin bool) error {
+		if x.toBin = toBin; toBin {
+			return ms.binVolatile(ctx, op, &x, propose)
+		}
+		return propose(&x)
+	})
+}
+
+// exitIfEmpty proposes an exit that takes no message, or returns errNotEmpty.
+func (ms *master) exitIfEmpty(op string, x exit, propose func(*exit) error) error {
+	x.onlyEmpty = true
+	return ms.withholding(op, x.box, func() error {
+		if x.box.stats.volatile.Load() > 0 {
+			return errNotEmpty
+		}
+		return propose(&x)
+	})
+}
+
+// errNotEmpty means that a message has arrived before an exit with onlyEmpty.
+var errNotEmpty = errors.New("a message has arrived")

@@ -1,0 +1,568 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// bulkStepSize is the number of messages that a bulkOp takes in one step.
+const bulkStepSize = 500
+
+// A Selection selects messages of a queue for an operation. A message must match all fields. The
+// zero value selects all messages.
+type Selection struct {
+	Places   []Place // positions of individual messages; nil: any
+	ID       string  // the JMSMessageID
+	Selector string
+	UpTo     Place // exclude later messages, see Page.UpTo; empty: exclude messages that arrive after the operation starts
+	Most     int   // select only the first Most messages; 0: no limit
+
+	DeadLetterGroup string // see DeadLetterGroup.ID; empty: any
+}
+
+// A Change is the result of an operation on messages.
+type Change struct {
+	Done int // messages processed
+	Busy int // selected messages that were skipped because consumers, transactions or other moves hold them
+	Left int // selected messages that were skipped because a target is full or missing
+}
+
+// Remove removes the selected messages from any position in a queue. RestoreFromBin can restore them.
+// Messages that consumers hold are skipped. With an error, the Change reports the progress so far.
+func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, error) {
+	const op = "remove"
+	ms, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return Change{}, err
+	}
+	z := &bulkOp{box: box, reason: ReasonRemoved}
+	if err := ms.checkBulkOp(ctx, op, &s, z); err != nil {
+		return Change{}, err
+	}
+	v := box.volume()
+	if review := ReviewOf(ctx); review.DryRun || ms.cfg.Bin.Keep > 0 && ms.checkBin(v.bytes, v.bytes, ms.removalBins.arriving.Load()) != nil {
+		var skipped Change
+		if v, skipped, err = ms.survey(ctx, op, &s, z); err != nil {
+			return Change{}, err
+		} else if v.messages == 0 {
+			return skipped, review.proceed(0, false)
+		}
+	}
+	var c Change
+	err = ms.discardVia(ctx, op, v, v.bytes, func(toBin bool) (err error) {
+		if toBin {
+			z.bin, err = ms.removalBins.find(ctx, ms, box)
+			defer ms.removalBins.release(z.bin)
+		}
+		if err == nil {
+			c, err = ms.runBulkOp(ctx, op, s, z)
+		}
+		return err
+	})
+	return c, err
+}
+
+// Move moves the selected messages of a queue to another destination, and routes them like new
+// sends. Each message moves atomically. In other respects Move is like Remove.
+func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.Destination) (Change, error) {
+	const op = "move"
+	if ms := b.current(); ms != nil {
+		to = ms.dotted(to)
+	}
+	if err := checkTarget(op, to); err != nil {
+		return Change{}, err
+	}
+	if to == (message.Destination{Kind: message.Queue, Name: name}) {
+		return Change{}, broker.Errorf(broker.KindInvalidArgument, op, "the messages are already in %s", to)
+	}
+	ms, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return Change{}, err
+	}
+	forward, review := forwardTo(ms, op, box.dest, to), ReviewOf(ctx)
+	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		on, err := forward(ctx, m)
+		if err = cmp.Or(err, checkKept(op, on)); err != nil {
+			return on, err
+		}
+		if on.expiresUnseen() && !box.discardsAsExpired(m) && !review.Force {
+			return on, expiredError(op, to, review.forceHint("moves it all the same"))
+		}
+		ms.keepSubscriptions(ctx, on.recipients)
+		return on, nil
+	}})
+}
+
+// expiresUnseen reports whether each recipient would discard the message at once as expired.
+func (s *outgoing) expiresUnseen() bool {
+	return len(s.recipients) > 0 && !slices.ContainsFunc(s.recipients, func(b *mailbox) bool { return !b.discardsAsExpired(s.msg) })
+}
+
+func expiredError(op string, to message.Destination, hint string) error {
+	return broker.Errorf(broker.KindInvalidDestination, op, "the message has expired, and the policy of %s would discard it%s", to, hint)
+}
+
+// readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
+func (ms *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
+	c := *m
+	switch c.Destination = to; {
+	case !hasFailed(m):
+		c.Original = m.Destination
+	case !ms.keepsOriginIn(to, from, m):
+		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
+		if ms.isDLQ(from) || ms.isDLQ(m.Destination) { // the time was that of the dead letter queue
+			c.Expiration = 0
+		}
+	}
+	return &c
+}
+
+// park removes the expiry of a routed message that an operator sends to a dead letter queue, where it would destroy
+// the message. All copies share one header, so park refuses a message that other recipients need with its expiry.
+func (ms *master) park(op string, s *outgoing) error {
+	named := !s.msg.Destination.Composite() && ms.isDLQ(s.msg.Destination)
+	if s.msg.Expiration == 0 || !named && !slices.ContainsFunc(s.boxes, (*mailbox).isDLQ) {
+		return nil
+	}
+	if !named && slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return !b.isDLQ() }) {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s leads to a dead letter queue and to other recipients, but the message must expire only for the others: "+
+			"copy it to them, and then name only the dead letter queue", s.msg.Destination)
+	}
+	s.msg.Expiration = 0
+	return nil
+}
+
+// forwardTo returns the forwarder of a move. A topic's subscribers at earlier brokers need a new broker path. Between
+// queues the path stays, or a static duplex bridge would return the message to a broker without a consumer.
+func forwardTo(ms *master, op string, from, to message.Destination) forwarder {
+	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		c := ms.readdressed(ms.asCopy(m), from, to)
+		if !local(c, nil) {
+			if withoutPath := c.Without(message.BrokerPath); ms.reachesTopic(withoutPath) {
+				c = withoutPath
+			}
+		}
+		on := &outgoing{msg: c, forceStore: true, moved: true}
+		if err := ms.route(ctx, op, on, ms.scheduler.c); err != nil {
+			return on, err
+		}
+		return on, ms.park(op, on)
+	}
+}
+
+// SendBack retries the selected dead letters of a queue. It moves each one atomically to its
+// original queue, durable subscription or topic, without the dead letter properties and without an
+// expiration. Change.Left counts the dead letters that no queue or subscription would store.
+// Messages that are not dead letters are ignored.
+func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change, error) {
+	const op = "retry"
+	ms, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return Change{}, err
+	}
+	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
+		return hasFailed(m) && (box.isDLQ() || ms.isDLQ(m.Destination) || !ms.rules().Policies.isDLQ(m.Original.Name))
+	}
+	forced := ReviewOf(ctx).Force
+	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		if err := ms.checkFailedHere(op, m); err != nil && !forced {
+			return nil, err
+		}
+		sub := ms.subscriptionNamed(m)
+		_, unrouted := m.Property(propUnrouted)
+		if !retryable(m) {
+			return nil, broker.Errorf(broker.KindInvalidDestination, op, "the original destination is unknown or temporary: move the message instead")
+		}
+		if sub == nil && !unrouted && !ms.canRetry(m) {
+			return nil, nil
+		}
+		back := &outgoing{msg: withoutDeadLetterFields(ms.asCopy(m)), moved: true}
+		if sub != nil {
+			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
+				back.msg = withReached(back.msg)
+			}
+			if sub.hides(back.msg) {
+				return nil, broker.Errorf(broker.KindInvalidDestination, op, "the subscription %q skips names with $, such as %s: move the message to one of its other topics", sub.durable.Name, m.Original)
+			}
+			return back, cmp.Or(checkVerified(op, m, true), ms.checkNotEnding(ctx, op, sub.durable, sub))
+		}
+		if !unrouted && !m.Original.Kind.IsTopic() && ms.isTarget(m.Original) {
+			rt, err := ms.plannedRoute(m.Original)
+			if err := checkVerified(op, m, err != nil || len(rt.legs) > 1); err != nil {
+				return nil, err
+			}
+			q, err := ms.originalQueue(ctx, op, m.Original)
+			if back.boxes = []*mailbox{q}; err == nil && q.hasOnlyRemoteConsumers() { // they may be at an earlier broker
+				back.msg = back.msg.Without(message.BrokerPath)
+			}
+			return back, err
+		}
+		if m.Original.Composite() {
+			if err := checkTarget(op, m.Original); err != nil {
+				return nil, err
+			}
+		}
+		if !unrouted && !m.Original.Kind.IsTopic() { // the queue only forwards now, perhaps to recipients that have had a copy
+			back.flagResent()
+		}
+		if back.retain = unrouted && ms.retains(back.msg); back.retain {
+			back.msg = back.msg.Without(broker.PropRetain)
+		}
+		if err := ms.route(ctx, op, back, ms.scheduler.c); err != nil {
+			return nil, err
+		}
+		if back.retain && ReviewOf(ctx).DryRun { // its route has no topics
+			target := ms.standIn(back.msg.Destination, nil)
+			target.retained = &ms.retained
+			back.boxes = append(slices.Clip(back.boxes), target)
+		}
+		if len(back.boxes) == 0 {
+			return nil, nil
+		}
+		if err := checkKept(op, back); err != nil {
+			return nil, err
+		}
+		ms.keepSubscriptions(ctx, back.recipients)
+		return back, nil
+	}})
+}
+
+// A forwarder routes a message that is being moved. It returns nil if the message stays in its
+// queue. It may block.
+type forwarder func(context.Context, *message.Message) (*outgoing, error)
+
+// matcher returns the predicate of a selection, and the range of places to scan.
+func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) bool, after, upTo queue.Place, err error) {
+	sel, err := parseSelector(op, s.Selector)
+	if err != nil {
+		return nil, after, upTo, err
+	}
+	inGroup, err := groupMatcher(op, s.DeadLetterGroup)
+	if err != nil {
+		return nil, after, upTo, err
+	}
+	var places map[queue.Place]bool
+	if s.Places != nil {
+		places = map[queue.Place]bool{}
+		first := queue.Place{Lane: math.MaxUint8, Seq: math.MaxUint64}
+		for _, p := range s.Places {
+			at, err := p.parse(op)
+			if err != nil {
+				return nil, after, upTo, err
+			}
+			places[at] = true
+			if at.Less(first) {
+				first = at
+			}
+			if upTo.Less(at) {
+				upTo = at
+			}
+		}
+		after = first.Before()
+	}
+	selected := box.matcher(sel)
+	return func(e *queue.Entry) bool {
+		return (places == nil || places[e.Place]) && (s.ID == "" || hasID(e.Value.(*message.Message), s.ID)) && selected(e) && inGroup(e)
+	}, after, upTo, nil
+}
+
+// A bulkOp is an operator's removal, move or retry of messages of one queue. Only the queue's shard
+// uses it during a step.
+type bulkOp struct {
+	queue.Seizure
+	box       *mailbox
+	reason    Reason
+	actor     *traceLabel
+	left      int                         // number of messages that may still be taken
+	mark      queue.Place                 // messages that arrived after this place are excluded
+	to        forwarder                   // nil: the messages are removed
+	bin       store.QueueID               // bin entry for removed messages; 0: they are destroyed
+	memory    bool                        // select only non-persistent messages
+	forced    bool                        // a non-persistent message that the bin cannot keep is destroyed
+	urgent    bool                        // senders or withheld messages wait for the removal, so it waits for no turn
+	filter    func(*message.Message) bool // nil: all messages
+	open      int                         // messages that are taken and not yet moved or put back
+	unspilled int                         // non-persistent messages that were put back; see maxUnspilled
+	copies    bool                        // the messages stay in box
+	full      map[*mailbox]*queueFull     // see dlqMove.reserve
+	cause     string                      // see Review.Cause; constant once done has a value
+	space     storeClaim                  // send uses it, for one step at a time
+	more      bool
+	cancelled bool // the caller has stopped waiting
+	sealed    bool // a planned transfer has ended the operation; constant once done has a value
+	change    Change
+	loaded    chan int      // the bytes that the current step has taken
+	stepped   chan struct{} // a step has ended, and another one is needed
+	done      chan Change
+}
+
+func (ms *master) runMove(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
+	if err := ms.checkBulkOp(ctx, op, &s, z); err != nil {
+		return Change{}, err
+	}
+	return ms.runBulkOp(ctx, op, s, z)
+}
+
+// runBulkOp runs z on the selected messages and waits for the result. The caller has set the
+// mailbox and the target of z.
+func (ms *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkOp) (_ Change, err error) {
+	box := z.box
+	match, after, last, err := s.matcher(op, z.box)
+	if err != nil || s.Places != nil && len(s.Places) == 0 {
+		return Change{}, err
+	}
+	mark, err := s.UpTo.parse(op)
+	if err != nil {
+		return Change{}, err
+	}
+	defer box.keepPlaces()()
+	ctx, turn := ms.takeTurns(ctx, op)
+	defer turn.end(&err)
+	if err := z.awaitTurn(turn); err != nil {
+		return Change{}, err
+	}
+	if err := ms.handover.beginRemoval(op); err != nil {
+		return Change{}, err
+	}
+	defer ms.handover.endRemoval()
+	z.actor, z.full = operatorLabel(userOf(ctx)), map[*mailbox]*queueFull{}
+	z.left, z.mark, z.stepped, z.done = s.Most, mark, make(chan struct{}, 1), make(chan Change, 1)
+	if s.Most <= 0 {
+		z.left = math.MaxInt
+	}
+	var id []byte
+	if s.ID != "" {
+		id = []byte(s.ID)
+	}
+	z.Seizure = queue.Seizure{Text: id, After: after, UpTo: last, Header: z.to == nil, Memory: z.memory, Taken: z.taken,
+		Match: func(e *queue.Entry) bool {
+			return !e.Since(z.mark) && match(e) && (z.filter == nil || z.filter(e.Value.(*message.Message)))
+		}}
+	var stops int32
+	defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-stops) }})
+	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+		if now := box.shard.now(); slices.ContainsFunc(box.held.entries, func(e *queue.Entry) bool { return e.Volatile || e.Expires != 0 && e.Expires <= now }) {
+			stops = 1 // a dispatch would deliver or dead-letter the released messages again before a step can take them
+			box.discarding.Add(stops)
+		}
+		box.shard.releaseHeld(box)
+		if s.UpTo == "" { // exclude messages that the operation itself sends to this queue
+			z.mark = box.mark()
+		}
+		z.step()
+	}})
+	return z.await(ctx, op, turn)
+}
+
+// awaitTurn waits for the memory of the next step. A removal reads only the bodies in the spill.
+func (z *bulkOp) awaitTurn(turn *turns) error {
+	z.loaded = make(chan int, 1) // the size of the previous step may still be unread
+	return turn.next(z.to != nil || z.box.stats.spilled.Load() > 0 && !z.urgent)
+}
+
+// await starts the further steps of the operation, and returns its result.
+func (z *bulkOp) await(ctx context.Context, op string, turn *turns) (_ Change, err error) {
+	box, ms := z.box, z.box.shard.master
+	for {
+		select {
+		case bytes := <-z.loaded:
+			turn.keep(bytes)
+		case <-z.stepped:
+			if z.awaitTurn(turn) == nil { // otherwise ctx has ended
+				box.shard.inbox.post(event{kind: evFunc, box: box, call: z.step})
+			}
+		case c := <-z.done:
+			switch ReviewOf(ctx).Cause = z.cause; {
+			case z.sealed:
+				return c, transferError(op)
+			case z.more && box.deleted.Load():
+				return c, broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", box.dest)
+			case z.left == 0 && c.Left == 0: // as many messages as requested
+				c.Busy = 0
+			case !z.memory:
+				var locked int
+				locked, err = ms.countLocked(box, z.Match)
+				c.Busy += locked
+			}
+			return c, err
+		case <-ctx.Done():
+			c, detail := z.interrupt()
+			return c, &broker.Error{Kind: broker.KindInternal, Op: op, Detail: detail, Err: context.Cause(ctx)}
+		case <-ms.ctx.Done():
+			return Change{}, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "the broker is stopping"}
+		}
+	}
+}
+
+// mark returns a marker for the messages that are in the queue now; see queue.Place.Since. It
+// includes stored messages whose arrival event has not reached the shard, because statistics,
+// browsers and consumers can already see them. Only the shard calls it.
+func (b *mailbox) mark() queue.Place {
+	mark := b.open().Mark()
+	if info, ok := b.shard.master.cfg.Store.Queue(b.id); ok {
+		mark.Seq = max(mark.Seq, uint64(info.Last))
+	}
+	return mark
+}
+
+// lastStepWait limits the wait for the running step of an interrupted operation, which may have stalled.
+const lastStepWait = 2 * time.Second
+
+// interrupt cancels the operation, and returns its progress and the text of its error.
+func (z *bulkOp) interrupt() (Change, string) {
+	const text = "interrupted before all messages were processed"
+	ms, sofar := z.box.shard.master, make(chan Change, 1)
+	z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: func() {
+		z.cancelled = true
+		sofar <- z.change
+		if _, waiting := z.box.waitingOps[z]; !waiting && z.open == 0 {
+			z.finish()
+		}
+	}})
+	var c Change
+	select {
+	case c = <-sofar:
+	case <-ms.ctx.Done():
+	}
+	select {
+	case c = <-z.done:
+		return c, text
+	case <-time.After(lastStepWait):
+	case <-ms.ctx.Done():
+	}
+	return c, fmt.Sprintf("%s; the count omits a running step of up to %d messages", text, bulkStepSize)
+}
+
+// step asks the queue's machine for the next batch of selected messages.
+func (z *bulkOp) step() {
+	if z.sealed = z.box.shard.master.handover.sealed.Load(); z.sealed || z.cancelled || z.box.deleted.Load() {
+		z.finish()
+		return
+	}
+	put(&z.box.waitingOps, z, struct{}{})
+	z.box.open().Seize(&z.Seizure, min(z.left, bulkStepSize))
+}
+
+// taken removes or moves the messages that the machine has taken out of the queue in one step.
+func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
+	delete(z.box.waitingOps, z)
+	z.change.Busy += busy
+	z.left -= len(list)
+	z.open += len(list)
+	z.box.pendingMoves += len(list)
+	z.more = next && z.left > 0
+	if len(list) > 0 {
+		bytes := 0
+		for _, e := range list {
+			bytes += e.Value.(*message.Message).Size()
+		}
+		z.loaded <- bytes
+	}
+	switch {
+	case len(list) == 0:
+		z.advance()
+	case z.to != nil:
+		z.box.shard.master.wg.Go(func() { z.send(list) })
+	default:
+		for _, e := range list {
+			z.box.shard.moves.add(z.box.shard, dlqMove{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, bulk: z, then: func() {
+				z.box.stats.dequeued.Add(1)
+				z.moved()
+			}})
+		}
+	}
+}
+
+// send routes the messages, and posts their moves to the shard.
+func (z *bulkOp) send(list []*queue.Entry) {
+	s := z.box.shard
+	for _, e := range list {
+		m := e.Value.(*message.Message)
+		on, err := z.to(s.master.ctx, m)
+		if err != nil && s.master.host.ShouldLog("failed move") {
+			s.master.logFailure(err, "Cannot move a message; it stays in its queue", "from", z.box.dest.String(), "id", m.ID)
+		} else if err == nil && on != nil {
+			err = z.claimSpace(s.master.ctx, on, len(m.Body), !e.Volatile)
+		}
+		s.inbox.post(event{kind: evFunc, box: z.box, call: func() {
+			if err != nil {
+				z.putBack(e, err.Error())
+				return
+			} else if on == nil {
+				z.putBack(e, noTarget)
+				return
+			}
+			to := dlqTarget{boxes: on.boxes, epoch: on.epoch}
+			for _, t := range on.topics {
+				to.forwarded = append(to.forwarded, t.topic)
+			}
+			s.moves.add(s, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: to, bulk: z, then: z.moved})
+		}})
+	}
+}
+
+func (z *bulkOp) moved() {
+	z.change.Done++
+	z.closed()
+}
+
+// missed records a message that a concurrent purge or deletion has taken.
+func (z *bulkOp) missed() { z.skip("the queue was purged or deleted meanwhile") }
+
+// putBack returns a message that cannot be moved to its queue.
+func (z *bulkOp) putBack(e *queue.Entry, cause string) {
+	if machine := z.box.machine; machine != nil {
+		machine.Release(e)
+		if m, ok := e.Value.(*message.Message); ok && e.State() != queue.Gone && machine.ShouldOffload(e) { // it may come from the spill
+			z.box.shard.offload(z.box, e, m)
+		}
+	}
+	z.box.shard.releaseMove(z.box)
+	if e.Volatile {
+		z.unspilled++
+	}
+	z.skip(cause)
+}
+
+func (z *bulkOp) skip(cause string) {
+	z.cause = cmp.Or(z.cause, cause)
+	z.change.Left++
+	z.closed()
+}
+
+func (z *bulkOp) closed() {
+	if z.open--; z.open == 0 {
+		z.advance()
+	}
+}
+
+// maxUnspilled ends an operation that has put back this many non-persistent messages. Their entries cannot return
+// to the spill, so they stay in memory.
+const maxUnspilled = 20 * bulkStepSize
+
+func (z *bulkOp) advance() {
+	if z.more && z.unspilled >= maxUnspilled {
+		z.cause, z.more = z.cause+"; the later messages were not examined", false
+	}
+	if z.more && !z.cancelled {
+		z.stepped <- struct{}{}
+		return
+	}
+	z.finish()
+}
+
+func (z *bulkOp) finish() {
+	select {
+	case z.done <- z.change:
+	default:
+	}
+}

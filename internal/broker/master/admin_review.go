@@ -1,0 +1,158 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+)
+
+// A Review accompanies an operator's request that takes messages away: a purge, removal, move,
+// retry or deletion. Copies, restores and decisions on XA branches honour it too. Each request runs
+// all its checks, and calls proceed before its first change.
+type Review struct {
+	DryRun bool // change nothing, and return ErrDryRun if the checks pass
+	Force  bool // allow a change of an internal queue, and destroy messages that the bin cannot keep
+
+	// The broker sets the following fields. Expected is complete only after a dry run.
+	Expected  Change
+	Permanent bool   // the messages are destroyed
+	Cause     string // why the first message of Change.Left was skipped
+
+	client bool // a client made the request, so it cannot be forced
+	owner  bool // see localConn.reviewed
+}
+
+// forceHint returns the end of a refusal, which describes the effect of forcing the request.
+func (v *Review) forceHint(effect string) string {
+	if v.client {
+		return ""
+	}
+	return "; --force (force=true in the API) " + effect
+}
+
+// mayDestroy reports whether the request may destroy the messages that the bin cannot keep.
+func (v *Review) mayDestroy() bool { return v.Force || v.owner }
+
+// ErrDryRun is the result of a request with Review.DryRun that would have been carried out.
+var ErrDryRun = errors.New("dry run: nothing was changed")
+
+type reviewKey struct{}
+
+// WithReview returns a context that carries the review of one request.
+func WithReview(ctx context.Context, v *Review) context.Context {
+	return context.WithValue(ctx, reviewKey{}, v)
+}
+
+// ReviewOf returns the review that ctx carries, or a new one.
+func ReviewOf(ctx context.Context) *Review {
+	if v, ok := ctx.Value(reviewKey{}).(*Review); ok {
+		return v
+	}
+	return new(Review)
+}
+
+// reviewed returns the context of a client's request. owner means that the client explicitly ends its own
+// subscription. Such a request is never refused for lack of the bin, because the protocols define it.
+func (c *localConn) reviewed(owner bool) context.Context {
+	return WithReview(WithUser(c.Ctx, c.UserID()), &Review{client: true, owner: owner})
+}
+
+// proceed records the expected effect of a checked request, and ends a dry run.
+func (v *Review) proceed(messages int64, permanent bool) error {
+	v.Expected.Done, v.Permanent = int(messages), permanent && messages > 0
+	if v.DryRun {
+		return ErrDryRun
+	}
+	return nil
+}
+
+// destroys adds the messages that the bin cannot keep to the result of proceed, which has counted the
+// pending ones. With Permanent, Expected.Done is the number of destroyed messages.
+func (v *Review) destroys(prepared, pending int64) {
+	if v.Permanent {
+		v.Expected.Done += int(prepared)
+	} else if n := prepared + pending; n > 0 {
+		v.Expected.Done, v.Permanent = int(n), true
+	}
+}
+
+// checkInternal refuses a change of an internal queue, unless the request is forced.
+func (v *Review) checkInternal(op string, box *mailbox) error {
+	if broker.IsMigrationQueue(box.dest) && !v.Force {
+		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s%s", box.dest, internalQueue, v.forceHint("overrides this protection"))
+	}
+	return nil
+}
+
+// internalQueue completes the refusal of a request for a migration queue.
+const internalQueue = "is internal to quorate import and quorate migrate, which would duplicate messages without its records"
+
+// checkInternalConsumer refuses an application's consumer of a migration queue.
+func (c *localConn) checkInternalConsumer(spec *broker.Spec, all []message.Destination) error {
+	for _, d := range all {
+		if broker.IsMigrationQueue(d) && !spec.Browser && !wildcard.IsPattern(d.Name) && !strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix) {
+			return broker.Errorf(broker.KindInvalidDestination, "subscribe", "%s %s: use a browser to read it", d, internalQueue)
+		}
+	}
+	return nil
+}
+
+// checkTarget returns an error if an operator may not send, move or copy messages to d.
+func checkTarget(op string, d message.Destination) error {
+	all, _ := d.Split() // checkNames reports the error
+	if slices.ContainsFunc(all, broker.IsMigrationQueue) {
+		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", d, internalQueue)
+	}
+	if (op == "move" || op == "retry") && len(all) > 1 && slices.ContainsFunc(all, func(one message.Destination) bool { return one.Kind == message.TempQueue }) {
+		return broker.Errorf(broker.KindInvalidArgument, op, "%s is a list with a temporary queue: move the messages to one of its destinations", d)
+	}
+	return checkNames(op, d)
+}
+
+// A storeClaim applies the store limit to a move or a restore. After one refusal it refuses
+// every message, so that none overtakes a message that was left behind.
+type storeClaim struct {
+	keepFree int64 // disk space that a restore must leave, or the rest of the bin would be deleted
+	planned  int64 // bytes that a dry run would have added
+	refusal  error
+}
+
+// take claims space for writing a message of size bytes, which adds the given number of pending
+// messages to the store. A move that adds none needs only disk space: operators must be able to
+// rearrange a full store.
+func (c *storeClaim) take(ctx context.Context, ms *master, size, added int) error {
+	s, n := &ms.usage.store, int64(size)
+	switch grows := n * int64(max(added, 0)); {
+	case c.refusal != nil:
+	case s.disk.Load()-c.planned < n+c.keepFree || grows > 0 && (s.refuses(n) || s.left.Load() <= c.planned):
+		c.refusal = broker.Errorf(broker.KindResourceLimit, "", "the store has no space within its limit of %d bytes: consume messages, free disk space or raise storeUsage", ms.usage.storeLimit().max)
+	case ReviewOf(ctx).DryRun:
+		c.planned += grows
+	default:
+		ms.usage.take(n)
+		s.left.Add(-grows) // until the next refresh
+	}
+	return c.refusal
+}
+
+// claimSpace claims space for the routed copies of a message. stored is true if the original is in the store.
+func (z *bulkOp) claimSpace(ctx context.Context, on *outgoing, body int, stored bool) error {
+	added := 0
+	for _, box := range on.boxes {
+		if box.id != 0 {
+			added++
+		}
+	}
+	if added == 0 {
+		return nil
+	}
+	if stored && !z.copies {
+		added--
+	}
+	return z.space.take(ctx, z.box.shard.master, storedSize(on.msg, body), added)
+}

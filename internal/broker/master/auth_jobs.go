@@ -1,0 +1,270 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// propOwner is the property that names the user who scheduled a message. Consumers do not see it. A
+// scheduled message has the property twice: first with the user's name, which is empty for a guest,
+// and then with the user's record (access.Identity.Record). A stored message can lack the record, or
+// the whole property.
+//
+// If the sender has not logged in at the broker, the property appears once, as bytes that begin with
+// one of the prefixes below.
+//
+// markImported inserts an int64 as the second value. The record is always the last value.
+const propOwner = "quorate-scheduled-by"
+
+const (
+	byOperator = "operator " // followed by the record of a console user, or by nothing for the node's own user
+	byClaim    = "claim "    // followed by the name that a client gave while the broker had no logins
+)
+
+type operatorKey struct{}
+
+// WithOperator returns a context for Post that identifies a console user. If the message is scheduled,
+// Config.OperatorMaySend receives the record before each delivery. Config.OperatorRefresher renews its first line.
+func WithOperator(ctx context.Context, record string) context.Context {
+	return context.WithValue(ctx, operatorKey{}, record)
+}
+
+// withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
+// value that the client supplied is removed.
+func (c *localConn) withOwner(m *message.Message) *message.Message {
+	if c.authEnabled() {
+		user, name := c.Principal.Load().User, ""
+		if user.Proven() {
+			name = user.User
+		}
+		m = m.With(propOwner, name)
+		m.Properties = append(m.Properties, message.Property{Name: propOwner, Value: user.Record()})
+		return m
+	}
+	if c.Info().Protocol == internalProtocol {
+		return m.With(propOwner, []byte(cmp.Or(c.scheduledBy, byOperator)))
+	}
+	return m.With(propOwner, []byte(c.recordOrClaim()))
+}
+
+// jobOwner returns the two values of propOwner. Each is empty if the job lacks it.
+func jobOwner(m *message.Message) (name, record string) {
+	first := true
+	for _, p := range m.Properties {
+		if p.Name != propOwner {
+			continue
+		}
+		if text, _ := p.Value.(string); first {
+			name, first = text, false
+		} else {
+			record = text
+		}
+	}
+	return name, record
+}
+
+// withoutRecord returns a scheduled message as operators see it: propOwner has the owner's name,
+// but not the owner's user record.
+func withoutRecord(m *message.Message) *message.Message {
+	if name, _ := jobOwner(m); name != "" {
+		return m.With(propOwner, name)
+	}
+	return m.Without(propOwner)
+}
+
+// A jobSender checks scheduled messages against the current permissions of their owners. It caches
+// the last owner, and is not safe for concurrent use.
+type jobSender struct {
+	conn   *localConn
+	guard  *access.Guard
+	record string
+
+	lookups map[string]*groupLookup // by stored record
+	since   time.Time               // when lookups was emptied
+	askedOf *access.Guard           // the guard at that time
+	awaited <-chan struct{}         // after errJobWaits, closed when the lookup ends; may be nil
+}
+
+// A groupLookup asks an LDAP server for the current groups of a user.
+type groupLookup struct {
+	done   chan struct{}
+	record string // empty if the lookup has failed
+}
+
+// groupsMaxAge is how long the scheduler uses the result of a groupLookup.
+const groupsMaxAge = time.Minute
+
+// refresh returns a record with its user's current LDAP groups. It returns errJobWaits until they are
+// known, so that a slow server does not delay the jobs for other destinations.
+func (s *jobSender) refresh(ms *master, record string) (string, error) {
+	var guard *access.Guard
+	if ms.cfg.Access != nil {
+		guard = ms.cfg.Access()
+	}
+	if guard != s.askedOf || time.Since(s.since) >= groupsMaxAge {
+		s.lookups, s.since, s.askedOf = map[string]*groupLookup{}, time.Now(), guard
+	}
+	l := s.lookups[record]
+	if l == nil {
+		l = lookUpGroups(ms, record)
+		s.lookups[record] = l
+	}
+	select {
+	case <-l.done:
+		if l.record != "" {
+			return l.record, nil
+		}
+		delete(s.lookups, record)
+		s.awaited = nil
+	default:
+		s.awaited = l.done
+	}
+	return "", errJobWaits
+}
+
+func lookUpGroups(ms *master, record string) *groupLookup {
+	var ask func(context.Context) (string, error)
+	if ms.cfg.Access != nil {
+		ask = ms.cfg.Access().Refresher(record)
+	}
+	if ask == nil && ms.cfg.OperatorRefresher != nil {
+		ask = ms.cfg.OperatorRefresher(record)
+	}
+	l := &groupLookup{make(chan struct{}), record}
+	if ask == nil {
+		close(l.done)
+		return l
+	}
+	ms.wg.Go(func() {
+		defer close(l.done)
+		var err error
+		if l.record, err = ask(ms.ctx); err != nil && ms.ctx.Err() == nil && ms.host.ShouldLog("group lookup") {
+			ms.cfg.Logger.Warn("Scheduled messages wait for the groups of their sender", "user", access.RecordedUser(record), "err", err)
+		}
+	})
+	return l
+}
+
+// errPermissionsPending postpones deferred work until the permissions are known.
+var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
+
+// maySend returns an error if the owner of the job m may no longer send its occurrence due. It removes
+// from due an origin to which the owner may no longer write.
+func (s *jobSender) maySend(ms *master, m, due *message.Message) error {
+	value, _ := m.Property(propOwner)
+	sender, _ := value.([]byte)
+	if record, ok := strings.CutPrefix(string(sender), byOperator); ok {
+		if record == "" || ms.cfg.OperatorMaySend == nil {
+			return nil
+		}
+		user, _, _ := strings.Cut(record, "\n")
+		current, err := s.refresh(ms, user)
+		if err == nil && !ms.cfg.OperatorMaySend(current+record[len(user):]) {
+			return broker.Errorf(broker.KindSecurity, "", "The console user who scheduled the message may no longer send messages.")
+		}
+		return err
+	}
+	if ms.cfg.Access == nil {
+		return nil
+	}
+	guard := ms.cfg.Access()
+	name, record := jobOwner(m)
+	if claimed, ok := strings.CutPrefix(string(sender), byClaim); ok {
+		record = guard.RecordOfClaim(claimed)
+	} else if record == "" && name != "" {
+		record = guard.RecordOfName(name)
+	}
+	if record == "" { // a refusal would stop the operators' schedules at an upgrade
+		if ms.host.ShouldLog("job without a user") {
+			ms.cfg.Logger.Warn("Delivering a message that an earlier version scheduled without a user: review such messages with quorate job list", "destination", broker.Clip(m.Destination.String()))
+		}
+		return nil
+	}
+	if guard.Pending() {
+		return errPermissionsPending
+	}
+	record, err := s.refresh(ms, record)
+	if err != nil {
+		return err
+	}
+	if s.conn == nil {
+		s.conn = ms.internalConn("") // the connection owns no resources, and ends with the term as master
+	}
+	if guard != s.guard || record != s.record {
+		p := ms.principalFor(record)
+		p.AnyTopic = true
+		s.conn.Principal.Store(p)
+		s.guard, s.record = guard, record
+	}
+	if err := s.conn.mayAll(access.Write, m.Destination); err != nil {
+		return err
+	}
+	*due = *s.conn.stripForgedOrigin(due)
+	return s.conn.mayRoute(m.Destination, due)
+}
+
+// refuses reports whether the owner of the job m lacks the permissions for its delivery, or they are unknown. A migration
+// asks, because the new broker checks only the migration's user.
+func (s *jobSender) refuses(ctx context.Context, ms *master, m *message.Message) bool {
+	m = ms.dottedMessage(m)
+	due := *m
+	err := s.maySend(ms, m, &due)
+	for errors.Is(err, errJobWaits) && s.awaited != nil {
+		select {
+		case <-s.awaited:
+			err = s.maySend(ms, m, &due)
+		case <-ctx.Done():
+			return true
+		}
+	}
+	return broker.KindOf(err) == broker.KindSecurity && err != nil || errors.Is(err, errJobWaits) || errors.Is(err, errPermissionsPending)
+}
+
+// checkFormerOwner refuses a salvaged job that its sender may no longer send, because the salvage's user becomes its owner.
+func (c *localConn) checkFormerOwner(ctx context.Context, m *message.Message) error {
+	if _, salvaged := m.Property(propOwner); !salvaged || !c.isPermittedMigration() {
+		return nil
+	}
+	sender := jobSender{conn: c.master.internalConn("")}
+	defer sender.conn.Cancel()
+	if !sender.refuses(ctx, c.master, m) {
+		return nil
+	}
+	return broker.Errorf(broker.KindInvalidArgument, "send", "the user who scheduled the message may not send it here: restore that permission, or pass --merge to send it anyway")
+}
+
+// mayManage checks that the user may see or remove a scheduled message. Seeing it needs the read
+// permission for its destination, and removing it needs the admin permission. Users may do both
+// with their own messages. In ActiveMQ, a user who may manage one scheduled message may manage all.
+func (c *localConn) mayManage(right access.Right, m *message.Message) error {
+	if !c.authEnabled() {
+		return nil
+	}
+	if owner, ok := m.Property(propOwner); ok {
+		if user := c.Principal.Load().User; user.Proven() && owner == user.User {
+			return nil
+		}
+	}
+	return c.mayInspect(right, m.Destination)
+}
+
+// mayRemove is mayManage for a stored job. Only operators can remove a job whose header cannot be
+// decoded.
+func (c *localConn) mayRemove(j *store.Job) error {
+	if !c.authEnabled() {
+		return nil
+	}
+	m, err := message.DecodeHeader(j.Header)
+	if err != nil {
+		return &broker.Error{Kind: broker.KindInternal, Op: "remove job", Detail: jobName(j.ID), Err: err}
+	}
+	return c.mayManage(access.Delete, m)
+}

@@ -1,0 +1,130 @@
+package master
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// binVolatile writes the non-persistent messages of a mailbox to the bin, and then calls propose for
+// the stored ones. That last step destroys no non-persistent message, even if more have arrived:
+//
+//   - A purge leaves them in the mailbox; see queue.Machine.PurgeStored.
+//   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the
+//     request is forced or a subscription owner's.
+func (ms *master) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
+	if x.reason != ReasonPurged {
+		x.box.emptying.Add(1)
+		defer x.box.emptying.Add(-1)
+	}
+	if err := ms.moveVolatileToBin(ctx, op, x, false); err != nil {
+		return err
+	}
+	if x.reason == ReasonPurged {
+		return propose(x)
+	}
+	return ms.withholding(op, x.box, func() error {
+		const passes = 100
+		review := ReviewOf(ctx)
+		for range passes { // a move or a dead letter can fail and return its message
+			if err := ms.moveVolatileToBin(ctx, op, x, true); err != nil {
+				return err
+			}
+			if x.box.stats.volatile.Load() <= 0 || review.mayDestroy() {
+				return propose(x)
+			}
+			time.Sleep(deletionTimeout / passes)
+		}
+		return broker.Errorf(broker.KindInUse, op, "%d non-persistent messages are still being moved or acknowledged, and the others are in the bin: try again%s",
+			x.box.stats.volatile.Load(), review.forceHint("destroys them"))
+	})
+}
+
+// moveVolatileToBin moves the waiting non-persistent messages to the bin. If the mailbox has any, it
+// sets x.bin and x.mark.
+func (ms *master) moveVolatileToBin(ctx context.Context, op string, x *exit, urgent bool) (err error) {
+	if x.box.stats.volatile.Load() <= 0 {
+		return nil
+	}
+	if x.bin, err = ms.removalBins.find(ctx, ms, x.box); err != nil {
+		return err
+	}
+	defer ms.removalBins.release(x.bin)
+	z := &bulkOp{box: x.box, reason: x.reason, memory: true, urgent: urgent, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
+	c, err := ms.runBulkOp(ctx, op, Selection{}, z)
+	if err != nil {
+		return err
+	}
+	if x.mark = z.mark; c.Left > 0 && !z.forced {
+		return broker.Errorf(broker.KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
+	}
+	return nil
+}
+
+// withholding calls f, and withholds non-persistent arrivals until the log has applied the proposals of f.
+func (ms *master) withholding(op string, box *mailbox, f func() error) error {
+	if err := ms.handover.beginRemoval(op); err != nil {
+		return err
+	}
+	end := func() {
+		box.shard.inbox.post(event{kind: evFunc, call: func() {
+			box.releaseWithheld()
+			ms.handover.endRemoval()
+		}})
+	}
+	if box.shard.runAndWait(ms.ctx, func() { box.withheld.requests++ }) != nil {
+		end()
+		return broker.NotServing()
+	}
+	err := f()
+	if broker.KindOf(err) == broker.KindUnknown { // the caller has stopped waiting for a proposal
+		ms.cfg.Store.Propose(new(store.Batch), func(store.Result, error) { end() })
+	} else {
+		end()
+	}
+	return err
+}
+
+// withheldMessages are the non-persistent messages that arrive at the end of a deletion. They
+// count as in flight and as reserved, which bounds them. Only the shard uses them.
+type withheldMessages struct {
+	requests int
+	arrivals []event
+}
+
+func (b *mailbox) withhold(m *message.Message, from *localConn) {
+	b.shard.master.admission.take(int64(m.Size()))
+	b.intake.reserved.add(volume{1, int64(m.Size())})
+	b.intake.withheld.Store(true)
+	b.withheld.arrivals = append(b.withheld.arrivals, event{msg: m, from: from})
+}
+
+// releaseWithheld ends one request. After the last one, the messages enter the mailbox or its successor.
+func (b *mailbox) releaseWithheld() {
+	if b.withheld.requests--; b.withheld.requests > 0 {
+		return
+	}
+	var all volume
+	for _, ev := range b.withheld.arrivals {
+		all = all.plus(volume{1, int64(ev.msg.Size())})
+		b.shard.volatile(b, ev.msg, ev.from)
+	}
+	b.withheld.arrivals = nil
+	b.intake.withheld.Store(false)
+	reservation{b: all}.release()
+	b.shard.master.admission.release(all.bytes)
+}
+
+// recreatedBy reports whether a send of m would create the deleted mailbox again. A send creates no
+// subscription, no temporary queue, and no consumer queue of a virtual topic.
+func (b *mailbox) recreatedBy(m *message.Message) bool {
+	if b.dest.Kind != message.Queue {
+		return false
+	}
+	rt, err := b.shard.master.plannedRoute(m.Destination)
+	return err != nil || m.Destination == b.dest || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == b.dest })
+}

@@ -1,0 +1,369 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// A localConn is a request queue of a connection at the master. Conn documents its exported methods.
+type localConn struct {
+	*connection
+	pipe pipeline
+	last message.Destination // destination of the last message sent
+
+	lastPermit permit     // caches the last successful write check; zero before the first
+	nextTag    requestTag // set by a relay for the duration of a send
+
+	resumesClosing bool // set by a relay while it restores a consumer that only settles its last deliveries
+}
+
+// newLine returns a new request queue.
+func (c *connection) newLine() *localConn { return &localConn{connection: c} }
+
+func (c *localConn) Session() broker.Conn { return c.newLine() }
+
+// is reports whether c and o belong to the same connection. o may be nil.
+func (c *localConn) is(o *localConn) bool { return o != nil && c.connection == o.connection }
+
+// A connection is the state that the request queues of one client share.
+type connection struct {
+	broker.Client
+	master    *master
+	main      *localConn // the first request queue
+	id        uint64
+	since     time.Time
+	expected  atomic.Bool       // ExpectReconnect was called
+	left      atomic.Bool       // Leave was called
+	departing atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
+	worker    atomic.Bool       // see isWorker
+	overdue   atomic.Bool       // a result has used up resultTimeout, so the next ones do not get it until a blocked send succeeds
+	discarded atomic.Int64      // see countDiscarded
+	done      chan struct{}     // closed when all resources of the connection are released
+	lastID    atomic.Uint64     // ID of the last delivery
+	room      *queue.ByteBudget // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once
+	opened    atomic.Uint64     // counts how often space became available in the byte budget
+	stats     counters
+	label     *traceLabel
+	refusals  refusals
+
+	formerID, formerClient string // see precede
+
+	bridgeUser  string // see clientKey
+	clusterMark string // the part of a subscription's name that identifies the Quorate cluster behind a bridge, or ""
+	scheduledBy string // the propOwner of an internal connection without permissions
+
+	unackedBytes atomic.Int64 // see countUnacked
+	blockedBytes atomic.Int64 // see overBlockedLimit
+	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
+
+	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit
+
+	missedEpoch atomic.Pointer[routeEpoch] // see awaitEarlierSends
+
+	charge  charge
+	advised atomic.Bool // the connection has already opened the one advisory consumer that is exempt from the limits
+
+	will        connWill
+	producerSet producerSet
+	order       deliveryOrder
+	lastSub     atomic.Uint64 // number of the last subscription
+
+	ending sync.Mutex // held by endSubscriptions; locked before mu
+
+	mu struct {
+		sync.Mutex
+		closed bool
+		subs   map[*subscription]struct{}
+		txs    map[*transaction]struct{}
+		temps  map[message.Destination]struct{}
+	}
+}
+
+func (ms *master) newConn(info broker.ConnInfo, out broker.Outlet) *localConn {
+	shared := &connection{master: ms, since: ms.cfg.Now()}
+	shared.Init(ms.host, info, out)
+	shared.main, shared.done = shared.newLine(), make(chan struct{})
+	shared.label = connectionLabel(shared.Info())
+	return shared.main
+}
+
+func (c *localConn) Close() {
+	c.Ended.Store(true)
+	c.Cancel()
+	c.mu.Lock()
+	if c.mu.closed {
+		c.mu.Unlock()
+		return
+	}
+	c.mu.closed = true
+	txs, temps := c.mu.txs, c.mu.temps
+	c.mu.txs, c.mu.temps = nil, nil
+	c.mu.Unlock()
+	for tx := range txs {
+		tx.abandon()
+	}
+	c.endSubscriptions()
+	for d := range temps {
+		c.endTempWithConn(d)
+	}
+	c.endProducers()
+	c.master.wills.connClosed(c.main) // before the client id is free
+	defer close(c.done)
+	if c.master.disconnect(c.main); c.master.ctx.Err() == nil {
+		c.master.observe(Event{Kind: ConnectionStopped, Conn: c.main})
+	}
+}
+
+func (c *localConn) Leave() {
+	if c.migrates() { // its next connection takes a free client id as proof that no commit is pending
+		c.Cancel()
+		return
+	}
+	c.left.Store(true)
+	c.endSubscriptions()
+	c.releaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
+}
+
+// interrupted reports whether the broker, and not the client, is ending the connection. The end of each of its consumers
+// starts a grace period for the consumer's selector or shared subscription. Other consumers cannot shorten that period.
+func (c *localConn) interrupted() bool {
+	return c.expected.Load() || c.Dropped.Load() || c.edgeLost() || c.master.stopping.Load()
+}
+
+// endSubscriptions ends all subscriptions of the connection. Close and Leave may call it
+// concurrently. The later call waits for the earlier one, because both then release the client id.
+func (c *localConn) endSubscriptions() {
+	c.ending.Lock()
+	defer c.ending.Unlock()
+	c.mu.Lock()
+	subs := c.mu.subs
+	c.mu.subs = nil
+	c.mu.Unlock()
+	for s := range subs {
+		s.endWithConn()
+	}
+}
+
+func (c *localConn) releaseClientID() {
+	ms := c.master
+	ms.conns.Lock()
+	defer ms.conns.Unlock()
+	if ms.conns.clients[c.clientKey()] == c.main {
+		delete(ms.conns.clients, c.clientKey())
+	}
+}
+
+func (c *localConn) TakenOver() bool {
+	ms := c.master
+	ms.conns.Lock()
+	defer ms.conns.Unlock()
+	next := ms.conns.clients[c.clientKey()]
+	return next != nil && next != c.main
+}
+
+// own registers a resource that ends with the connection. It reports false if the connection is
+// closed.
+func own[K comparable](c *localConn, set *map[K]struct{}, k K) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.closed {
+		return false
+	}
+	if *set == nil {
+		*set = map[K]struct{}{}
+	}
+	(*set)[k] = struct{}{}
+	return true
+}
+
+func disown[K comparable](c *localConn, set *map[K]struct{}, k K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(*set, k)
+}
+
+// The following code supports protocols whose clients resume a persistent session.
+
+func (c *localConn) OwnDurables() []store.Subscription {
+	return c.master.registry.durablesOfClient(c.Info().ClientID)
+}
+
+func (d *registry) durablesOfClient(client string) []store.Subscription {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	boxes := d.clients[client]
+	all := make([]store.Subscription, len(boxes))
+	for i, b := range boxes {
+		all[i] = *b.durable
+	}
+	return all
+}
+
+func (c *localConn) QueuesWith(prefix string) (all []string) {
+	reg := &c.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	all = slices.AppendSeq(all, reg.queueNames.withPrefix(prefix))
+	return all
+}
+
+func (c *localConn) After(done func(error)) {
+	c.submit(&op{name: "wait", done: done})
+}
+
+// drainPrevious lets an existing connection with c's client id finish its pending requests. It is
+// called before c either replaces that connection or is refused.
+func (c *localConn) drainPrevious() {
+	ms := c.master
+	if c.Info().ClientID == "" || c.Info().Gone == nil { // no client waits for an internal connection
+		return
+	}
+	ms.conns.Lock()
+	old := ms.conns.clients[c.clientKey()]
+	ms.conns.Unlock()
+	if old == nil {
+		return
+	}
+	if d, ok := old.Outlet.(broker.Drainer); ok && d.Drain(c.Ctx.Done()) {
+		if rc, ok := d.(*relayConn); ok && !old.Ended.Load() { // Close cancels its blocked sends, which a resume would repeat
+			rc.logReplaced()
+		}
+		old.Close()
+		<-old.done // another goroutine may be closing it
+	}
+}
+
+// A drain disconnects single clients of an edge while the master continues to serve. Such a client
+// must not hold a delivery whose acknowledgement would be lost, and its next connection must not
+// overtake its last requests, which take another route to the master.
+
+const (
+	// predecessorPoll is the time between two checks whether a handover has frozen a waiting login.
+	predecessorPoll = 2 * time.Millisecond
+	// predecessorTimeout limits how long a login waits for the end of the client's previous connection.
+	predecessorTimeout = 3 * time.Second
+)
+
+func (c *localConn) PrepareDisconnect(ctx context.Context) {
+	c.ExpectReconnect()
+}
+
+// stopDeliveries is the master's part of PrepareDisconnect. It also applies to later subscriptions.
+// When it returns, the Outlet has received the last delivery of the stopped subscriptions.
+func (c *localConn) stopDeliveries() error {
+	c.departing.Store(true)
+	for _, s := range c.subscriptions() {
+		s.stopIfDeparting()
+	}
+	for _, s := range c.master.shards {
+		if s.runAndWait(c.Ctx, func() {}) != nil { // a dispatch may be in progress
+			return broker.ErrConnectionClosed
+		}
+	}
+	return nil
+}
+
+func (s *subscription) stopIfDeparting() {
+	if !s.conn.departing.Load() || !s.spec.OutlivesDisconnect(s.conn.Info()) {
+		return
+	}
+	s.room.Close()
+	if box := s.topicMailbox(); box != nil { // the subscriber is not slow, so its pending message limit must not apply
+		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+			if slices.ContainsFunc(box.allSources(), func(l *source) bool { return l.sub == s }) {
+				box.open().Pause(true)
+			}
+		}})
+	}
+}
+
+// awaitLastSends delays the end of a departing connection until its sends have reached their queues.
+// A non-persistent message of the client's next connection needs no log entry, and would overtake them.
+func (c *localConn) awaitLastSends() {
+	if c.departing.Load() {
+		_ = c.master.syncLog(c.Ctx) // it fails only if the connection or the term has ended
+	}
+}
+
+// awaitPredecessor waits until a connection with c's ID or client id has ended, if its edge is
+// disconnecting it. The edge closes that connection after it has forwarded the client's last requests.
+func (c *localConn) awaitPredecessor() error {
+	old := c.predecessor()
+	if old == nil {
+		return nil
+	}
+	timeout, poll := time.NewTimer(predecessorTimeout), time.NewTicker(predecessorPoll)
+	defer timeout.Stop()
+	defer poll.Stop()
+	for {
+		select {
+		case <-old.done:
+			return nil
+		case <-timeout.C:
+			return nil
+		case <-c.Info().Gone:
+			return broker.ErrConnectionClosed
+		case <-c.Ctx.Done():
+			return broker.NotServing()
+		case <-poll.C:
+			if rc, ok := c.Outlet.(*relayConn); ok && rc.rl.frozen.Load() { // the edge repeats the login at the next master
+				return broker.NotServing()
+			}
+		}
+	}
+}
+
+// precede records the ids that a connection has given up. A salvaged connection, which has given up both, becomes
+// the predecessor of the logins with those ids.
+func (c *localConn) precede(formerID, formerClient string) {
+	conns := &c.master.conns
+	conns.Lock()
+	defer conns.Unlock()
+	c.formerID, c.formerClient = formerID, formerClient
+	for _, id := range []string{formerID, formerClient} {
+		if _, open := conns.all[c]; open && id != "" && formerID != "" {
+			c.departing.Store(true) // only the first master gets the call of stopDeliveries
+			put(&conns.salvaged, id, c)
+		}
+	}
+}
+
+// localID and localClient return the ids that noLocal compares.
+func (c *localConn) localID() string     { return cmp.Or(c.formerID, c.Info().ID) }
+func (c *localConn) localClient() string { return cmp.Or(c.formerClient, c.Info().ClientID) }
+
+// predecessor returns the departing connection that has c's ID or client id, or nil.
+func (c *localConn) predecessor() *localConn {
+	if c.Info().Gone == nil { // the connection is internal, or is being resumed
+		return nil
+	}
+	ms := c.master
+	ms.conns.Lock()
+	defer ms.conns.Unlock()
+	for _, old := range []*localConn{ms.conns.ids[c.Info().ID], ms.conns.clients[c.clientKey()], ms.conns.salvaged[c.Info().ID], ms.conns.salvaged[c.Info().ClientID]} {
+		if old != nil && old.departing.Load() {
+			return old
+		}
+	}
+	return nil
+}
+
+// usable returns an error if the connection has ended, or if a handover has sealed the master.
+func (c *connection) usable(op string) error {
+	if err := c.Usable(op); err != nil {
+		return err
+	}
+	if c.master.handover.sealed.Load() {
+		return transferError(op)
+	}
+	return nil
+}

@@ -1,0 +1,506 @@
+package master
+
+import (
+	"cmp"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/relaywire"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
+)
+
+// maxTemps limits the temporary destinations of one connection.
+const maxTemps = 10000
+
+func (c *localConn) countTemps() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.mu.temps)
+}
+
+// maxTempPath limits the bytes of a mirror's path, which no limit counts. A longer path is announced as its last hop.
+const maxTempPath = 1024
+
+func (c *localConn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
+	return c.createTemp(relaywire.TempRequest{Kind: kind, Name: name})
+}
+
+func (c *localConn) MirrorTemp(d message.Destination, via string) error {
+	_, err := c.createTemp(relaywire.TempRequest{Kind: d.Kind, Name: d.Name, Via: via})
+	return err
+}
+
+func (c *localConn) createTemp(want relaywire.TempRequest) (message.Destination, error) {
+	if c.Info().Via == "" || len(want.Via) > maxTempPath {
+		want.Via = ""
+	}
+	d, err := c.registerTemp(want.Kind, want.Name, want.Via)
+	if c.awaitsMirror(d, err) && timing.Sleep(c.Ctx, mirrorPause) == nil {
+		if d, err = c.registerTemp(want.Kind, want.Name, want.Via); c.awaitsMirror(d, err) {
+			if c.master.host.ShouldLog("mirror") {
+				c.master.cfg.Logger.Warn("A client must reconnect: its previous broker still has its temporary destination", "destination", broker.Clip(d.String()), "remote", c.Info().Remote)
+			}
+			return d, broker.Errorf(broker.KindUnknown, "reconnect", "%s still exists at the client's previous broker", d)
+		}
+	}
+	if err == nil {
+		c.master.advisor.awaitDispatch(c.Ctx, Event{Kind: DestinationAdded, Destination: d})
+	}
+	return d, err
+}
+
+const (
+	mirrorPause   = time.Second // lets the deletion of a mirror arrive, and slows the client's attempts
+	maxMirrorWait = time.Minute // outlasts the time for which a broker keeps the destination of an absent client
+)
+
+// awaitsMirror reports whether err refuses a failover client its temporary destination, because a bridge still mirrors
+// it. The client would ignore that error and receive no reply. It must not replace the mirror, since anyone can claim a
+// name. Anyone can also claim to be a bridge, so a mirror keeps the client away for a limited time.
+func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
+	if broker.KindOf(err) != broker.KindInUse || !c.Info().Resumes || c.Info().Via != "" {
+		return false
+	}
+	reg, now := &c.master.registry, time.Now()
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	x := reg.temps[d]
+	if x == nil || tempOwner(x).Info().Via == "" {
+		return x == nil
+	}
+	o := ownershipOf(x)
+	if o.firstRefusal.IsZero() { // the client stops at its first refusal, so the time starts for all its destinations
+		client := d.Name[:strings.LastIndex(d.Name, ":")+1]
+		for other, y := range reg.temps {
+			if other == d || client != "" && strings.HasPrefix(other.Name, client) {
+				ownershipOf(y).firstRefusal = cmp.Or(ownershipOf(y).firstRefusal, now)
+			}
+		}
+	}
+	return now.Sub(o.firstRefusal) < maxMirrorWait
+}
+
+func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.Destination, error) {
+	const op = "create temporary destination"
+	if err := c.usable(op); err != nil {
+		return message.Destination{}, err
+	}
+	if !kind.IsTemp() {
+		return message.Destination{}, broker.Errorf(broker.KindInvalidArgument, op, "%v is not a kind of temporary destination", kind)
+	}
+	if err := c.mayOwnTemp(message.Destination{Kind: kind, Name: name}, false); err != nil {
+		return message.Destination{}, err
+	}
+	if name == "" {
+		name = c.master.name("ID:")
+	}
+	d := message.Destination{Kind: kind, Name: name}
+	if err := broker.CheckName(op, d); err != nil {
+		return d, err
+	}
+	c.master.countCreators()
+	reg := &c.master.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if x := reg.temps[d]; x != nil {
+		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, via, x) {
+			return d, broker.Errorf(broker.KindInUse, op, "%s belongs to another connection", d)
+		}
+		if old := ownershipOf(x).via.Load(); old != nil && *old != via { // the client of a mirror has moved to another broker
+			c.announceTempLocked(d, via, x)
+		}
+		return d, nil
+	}
+	if n := c.countTemps(); n >= maxTemps {
+		return d, broker.Errorf(broker.KindResourceLimit, op, "cannot create %s: the limit is %d temporary destinations per connection, and this connection has %d", d, maxTemps, n)
+	}
+	if from := c.parkedByLocked(d); from != nil {
+		return d, c.unparkLocked(op, d, via, from)
+	}
+	taken, err := c.master.chargeDestination(op, d, c.creator())
+	if err != nil {
+		return d, err
+	}
+	if !own(c, &c.mu.temps, d) {
+		reg.resources.release(&taken)
+		return d, broker.ClosedError(op)
+	}
+	c.announceTempLocked(d, via, c.master.addTempLocked(d, c.main, taken))
+	return d, nil
+}
+
+// announceTempLocked records the path of a temporary destination that c has just acquired, and emits its advisory.
+func (c *localConn) announceTempLocked(d message.Destination, via string, temp any) {
+	ownershipOf(temp).via.Store(&via)
+	c.master.observe(ownershipOf(temp).added(d))
+}
+
+// mayOwnTemp checks the permission to create a temporary destination. A client that has had it before a planned disconnect,
+// or at the previous master, keeps it while it may read it, as an open connection does.
+func (c *localConn) mayOwnTemp(d message.Destination, had bool) error {
+	err := c.may(access.Create, d)
+	if err == nil || c.may(access.Read, d) != nil {
+		return err
+	}
+	c.master.registry.mu.RLock()
+	defer c.master.registry.mu.RUnlock()
+	if detached := c.master.detached.of(c); detached != nil && !had {
+		_, had = detached.temps[d]
+	}
+	if had {
+		return nil
+	}
+	return err
+}
+
+// addTempLocked registers a temporary destination, and returns its *mailbox or *topic.
+func (ms *master) addTempLocked(d message.Destination, owner *localConn, taken charge) any {
+	if d.Kind == message.TempTopic {
+		t := ms.newTopic(d)
+		t.owner, t.charge = ownedBy(owner), taken
+		ms.registry.temps[d] = t
+		return t
+	}
+	b := ms.mailbox(d, 0, nil)
+	b.owner, b.charge = ownedBy(owner), taken
+	ms.registry.temps[d] = b
+	return b
+}
+
+// ownershipOf and tempOwner take the *mailbox or *topic of a temporary destination.
+func ownershipOf(x any) *ownership {
+	if t, ok := x.(*topic); ok {
+		return t.owner
+	}
+	return x.(*mailbox).owner
+}
+
+func tempOwner(x any) *localConn { return ownershipOf(x).conn.Load() }
+
+func (c *localConn) DeleteTemp(d message.Destination) error {
+	const op = "delete temporary destination"
+	if c.deleteDetachedTemp(d) {
+		return nil
+	}
+	if n := c.master.consumersOfTemp(d); n > 0 {
+		return broker.Errorf(broker.KindInUse, op, "%s has %d consumers", d, n)
+	}
+	c.mu.Lock()
+	_, owned := c.mu.temps[d]
+	delete(c.mu.temps, d)
+	c.mu.Unlock()
+	if !owned && !c.master.registry.hasOwner(d) {
+		return nil
+	}
+	if !owned {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s belongs to another connection", d)
+	}
+	c.master.deleteTemp(d)
+	return nil
+}
+
+// consumersOfTemp returns how many consumers a temporary destination has.
+func (ms *master) consumersOfTemp(d message.Destination) int64 {
+	ms.registry.mu.RLock()
+	defer ms.registry.mu.RUnlock()
+	switch x := ms.registry.temps[d].(type) {
+	case *mailbox:
+		return x.stats.consumers.Load()
+	case *topic:
+		return x.stats.consumers.Load()
+	}
+	return 0
+}
+
+func (ms *master) deleteTemp(d message.Destination) { ms.deleteTempFor(d, ReasonTemporaryDeleted) }
+
+// deleteTempFor deletes a temporary destination. Its messages exit with the given reason.
+func (ms *master) deleteTempFor(d message.Destination, reason Reason) {
+	inGrace := ms.inTempGrace()
+	ms.registry.mu.Lock()
+	ms.detached.noteDeletedLocked(d, inGrace)
+	x := ms.registry.temps[d]
+	delete(ms.registry.temps, d)
+	ms.registry.mu.Unlock()
+	ms.releaseTemp(d, x, reason)
+}
+
+// releaseTemp releases the *mailbox or *topic of a temporary destination that has left the registry.
+func (ms *master) releaseTemp(d message.Destination, x any, reason Reason) {
+	switch x := x.(type) {
+	case *mailbox:
+		ms.registry.resources.release(&x.charge)
+		x.end(reason)
+	case *topic:
+		ms.registry.resources.release(&x.charge)
+	}
+	ms.observe(Event{Kind: DestinationRemoved, Destination: d})
+}
+
+func (c *localConn) CheckTemp(d message.Destination) error {
+	if !d.Kind.IsTemp() || d.Composite() {
+		return nil
+	}
+	c.master.reserveTemp(d)
+	reg := &c.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if reg.temps[d] == nil {
+		return broker.Errorf(broker.KindInvalidDestination, "produce", "%s does not exist", d)
+	}
+	return nil
+}
+
+func (c *localConn) ForceDeleteTemp(d message.Destination) error {
+	c.mu.Lock()
+	_, owned := c.mu.temps[d]
+	delete(c.mu.temps, d)
+	c.mu.Unlock()
+	if !owned {
+		if c.Info().Via != "" && d.Kind.IsTemp() { // a bridge deletes an unused name to wait for all earlier advisories
+			c.master.advisor.awaitDispatch(c.Ctx, Event{Kind: DestinationRemoved, Destination: d})
+		}
+		return c.DeleteTemp(d) // DeleteTemp returns the appropriate error
+	}
+	c.master.deleteTemp(d)
+	return nil
+}
+
+// unknownOwner is the connection id of the detached client that holds the reserved temporary
+// destinations; see reserveTemp. No connection has this id.
+const unknownOwner = ""
+
+// An ownership names the connection that owns a temporary destination. The owner changes, under the
+// registry's lock, when the destination is detached or taken over.
+type ownership struct {
+	conn         atomic.Pointer[localConn]
+	carriedOver  atomic.Bool            // the destination was detached or handed over with all its messages
+	persistent   atomic.Bool            // a persistent message was routed to the queue
+	via          atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
+	firstRefusal time.Time              // when its returning client was first refused; guarded by the registry's lock
+}
+
+// added returns the event for the creation of the destination d.
+func (o *ownership) added(d message.Destination) Event {
+	e := Event{Kind: DestinationAdded, Destination: d, Conn: o.conn.Load()}
+	if via := o.via.Load(); via != nil {
+		e.via = *via
+	}
+	return e
+}
+
+func ownedBy(c *localConn) *ownership {
+	o := new(ownership)
+	o.conn.Store(c)
+	return o
+}
+
+// ID returns the id of the owner's connection.
+func (o *ownership) ID() string { return o.conn.Load().ID() }
+
+// is reports whether the connection c is the owner.
+func (o *ownership) is(c *localConn) bool { return c.is(o.conn.Load()) }
+
+// endTempWithConn deletes, detaches or parks a temporary destination whose connection is closing.
+func (c *localConn) endTempWithConn(d message.Destination) {
+	switch expected := c.expected.Load(); {
+	case expected && c.returns() && c.detachTemp(d):
+	case expected && c.master.handover.begun.Load():
+		c.master.deleteTempFor(d, ReasonNotHandedOver)
+	case c.Info().Via != "" && c.parkMirror(d):
+	default:
+		c.master.deleteTemp(d)
+	}
+}
+
+// parkMirror keeps the messages of a bridge's temporary queue for the next bridge of the same user, and reports whether it did.
+// The name becomes free, because the requester may fail over to this broker.
+func (c *localConn) parkMirror(dest message.Destination) bool {
+	inGrace, reg := c.master.inTempGrace(), &c.master.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	box, ok := reg.temps[dest].(*mailbox)
+	if !ok {
+		return false
+	}
+	d := c.master.detachedClientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+	if d == nil || d.parked[dest] != nil {
+		return false
+	}
+	c.master.detached.noteDeletedLocked(dest, inGrace)
+	delete(reg.temps, dest)
+	box.owner.conn.Store(d.conn)
+	d.parked[dest] = box
+	c.master.observe(Event{Kind: DestinationRemoved, Destination: dest})
+	return true
+}
+
+// parkedByLocked returns the detached client whose parked queue c may continue, or nil.
+func (c *localConn) parkedByLocked(dest message.Destination) *detachedClient {
+	if c.Info().Via == "" {
+		return nil
+	}
+	for _, d := range c.master.detached.clients {
+		if d.parked[dest] != nil && c.mayReplace(d.conn) {
+			return d
+		}
+	}
+	return nil
+}
+
+// unparkLocked registers a parked queue again, with c as its owner.
+func (c *localConn) unparkLocked(op string, dest message.Destination, via string, from *detachedClient) error {
+	if !own(c, &c.mu.temps, dest) {
+		return broker.ClosedError(op)
+	}
+	box := from.parked[dest]
+	delete(from.parked, dest)
+	box.owner.conn.Store(c.main)
+	c.master.registry.temps[dest] = box
+	c.announceTempLocked(dest, via, box)
+	return nil
+}
+
+// detachTemp passes a temporary destination to the connection's detached client, and reports
+// whether it did.
+func (c *localConn) detachTemp(dest message.Destination) bool {
+	reg := &c.master.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	d, temp := c.master.detachedClientLocked(c.Info().ID, c.Info().User, c.Principal.Load()), reg.temps[dest]
+	if d == nil || temp == nil {
+		return false
+	}
+	ownershipOf(temp).conn.Store(d.conn)
+	ownershipOf(temp).carriedOver.Store(true)
+	d.temps[dest] = struct{}{}
+	return true
+}
+
+// takeOverTempLocked makes c the owner of an existing temporary destination, if the destination is
+// detached from an earlier connection of the same client, or is reserved. It reports whether it
+// did.
+func (c *localConn) takeOverTempLocked(dest message.Destination, via string, temp any) bool {
+	ds := &c.master.detached
+	d := ds.holder(tempOwner(temp))
+	reserved := d != nil && d.conn.Info().ID == unknownOwner
+	if d == nil || !reserved && d != ds.of(c) || c.countTemps() >= maxTemps || !own(c, &c.mu.temps, dest) {
+		return false
+	}
+	delete(d.temps, dest)
+	ownershipOf(temp).conn.Store(c.main)
+	if reserved {
+		c.announceTempLocked(dest, via, temp)
+	}
+	return true
+}
+
+// deleteDetachedTemp deletes a temporary destination if it is detached from an earlier connection of
+// the same client, and reports whether it did. Detached subscriptions do not prevent the deletion.
+func (c *localConn) deleteDetachedTemp(dest message.Destination) (owned bool) {
+	reg := &c.master.registry
+	reg.mu.Lock()
+	if d := c.master.detached.of(c); d != nil {
+		_, owned = d.temps[dest]
+		delete(d.temps, dest)
+	}
+	reg.mu.Unlock()
+	if owned {
+		c.master.deleteTemp(dest)
+	}
+	return owned
+}
+
+// restoreTemp creates a detached temporary destination for one that the previous master had. It
+// returns the *mailbox or *topic.
+func (d *detachedClient) restoreTemp(dest message.Destination) (any, error) {
+	const op = "create temporary destination"
+	c := d.conn
+	if err := broker.CheckName(op, dest); err != nil {
+		return nil, err
+	}
+	if err := c.mayOwnTemp(dest, true); err != nil {
+		return nil, err
+	}
+	reg := &c.master.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if !dest.Kind.IsTemp() || reg.temps[dest] != nil {
+		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s is not a new temporary destination", dest)
+	}
+	d.temps[dest] = struct{}{}
+	return c.master.addTempLocked(dest, c, reg.resources.force(destinationCharge(c.account(resDestination), dest))), nil
+}
+
+// reserveTemp creates an unknown temporary destination without an owner, during Config.TempGrace
+// after Start. Replies are then accepted at once, although their requester has not reconnected yet.
+// The first connection that creates the destination gets it with its messages. Otherwise it is
+// deleted when the grace period ends. If a limit is reached, the destination stays unknown.
+func (ms *master) reserveTemp(dest message.Destination) {
+	if !ms.inTempGrace() || ms.generated(dest.Name) || broker.CheckName("", dest) != nil {
+		return
+	}
+	reg := &ms.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if _, deleted := ms.detached.deleted[dest]; deleted || reg.temps[dest] != nil {
+		return
+	}
+	d := ms.detachedClientLocked(unknownOwner, "", nil)
+	d.until = ms.began.Add(ms.cfg.TempGrace)
+	if len(d.temps) >= maxTemps {
+		return
+	}
+	if taken, err := ms.chargeDestination("send", dest, creator{limited: true}); err == nil {
+		d.temps[dest] = struct{}{}
+		ms.addTempLocked(dest, d.conn, taken)
+	}
+}
+
+// inTempGrace reports whether clients may still create the temporary destinations of an earlier
+// master again. The first master of a cluster has no such period.
+func (ms *master) inTempGrace() bool {
+	return ms.edgeGate.openFor(time.Now()) < ms.cfg.TempGrace && ms.cfg.Store.PreviousTermIndex() != 0
+}
+
+// noteDeletedLocked records that this master has deleted a temporary destination, so that
+// reserveTemp does not create it again.
+func (ds *detached) noteDeletedLocked(dest message.Destination, inGrace bool) {
+	switch {
+	case !inGrace:
+		ds.deleted = nil
+	case ds.deleted == nil:
+		ds.deleted = map[message.Destination]struct{}{dest: {}}
+	case len(ds.deleted) < maxTemps:
+		ds.deleted[dest] = struct{}{}
+	}
+}
+
+// generated reports whether a master has generated the name of a temporary destination. No client
+// creates such a destination again. OpenWire clients generate similar names, but theirs contain
+// further colons.
+func (ms *master) generated(name string) bool {
+	rest, ours := strings.CutPrefix(name, "ID:"+ms.cfg.Name+"-")
+	return ours && !strings.Contains(rest, ":")
+}
+
+// hasOwner reports whether a temporary destination exists and is not merely reserved.
+func (reg *registry) hasOwner(d message.Destination) bool {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	temp := reg.temps[d]
+	return temp != nil && tempOwner(temp).Info().ID != unknownOwner
+}
+
+// lostBacklog reports whether a destination that a connection has resumed is a temporary queue that
+// may lack messages of an earlier master. uninformed is relaywire.SavedConn.Uninformed.
+func (reg *registry) lostBacklog(d message.Destination, uninformed bool) bool {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	box, ok := reg.temps[d].(*mailbox)
+	return ok && (uninformed || !box.owner.carriedOver.Load())
+}

@@ -1,0 +1,740 @@
+package master
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// ActiveMQ's names for the properties that are added to a dead letter.
+const (
+	propCause      = "dlqDeliveryFailureCause"
+	propExpiration = "originalExpiration"
+	propMode       = "originalDeliveryMode"
+)
+
+// propSubscription names the durable subscription from which a message was dead-lettered, so that a
+// retry returns it only to that subscription. ActiveMQ has no such property.
+const propSubscription = "originalSubscription"
+
+// propUnrouted marks the dead letter of a scheduled message that could not be routed. No rule has
+// copied that message, so a retry routes it. ActiveMQ has no such property.
+const propUnrouted = "originalUnrouted"
+
+// propUnverified marks a dead letter that a client has sent, and may have forged; see checkVerified.
+const propUnverified = "quorate-unverified-origin"
+
+// propFailedAt names the broker from which a bridge has brought a topic's dead letter; see withFailedAt.
+const propFailedAt = "quorate-dead-lettered-at"
+
+// propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
+// that queue does not identify the topic. A retry restores it. ActiveMQ has no such property. The prefix
+// keeps the name apart from the properties of applications. Beside propSubscription, it names the topics of that
+// subscription if the original destination is none of them.
+const propTopic = "quorate-original-topic"
+
+// rejectedCause is recorded in a dead letter whose consumer gave no cause.
+const rejectedCause = "Rejected by the consumer"
+
+// moveToDLQ moves an undeliverable message to its dead letter queue, or discards it. The machine
+// holds the entry until the move completes.
+func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
+	if e.Expires == rejectedExpiry && e.Note != "" {
+		cause, e.Expires = queue.Rejected, 0
+		if m, ok := e.Value.(*message.Message); ok {
+			e.Expires = m.Expiration // the message may stay in its queue
+		}
+	}
+	box.pendingMoves++
+	put(&box.dying, e, nil)
+	if e.Volatile {
+		box.dyingBytes += e.Size
+	}
+	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
+	// in memory.
+	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.master.rules().routesDeadLetters(to) }
+	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.fateOf(e, m, cause).to)) {
+		s.moveMessageToDLQ(box, e, m, e.Bare, cause)
+		return
+	}
+	s.loadForMove(box, e, func(m *message.Message) { s.moveMessageToDLQ(box, e, m, false, cause) })
+}
+
+// loadForMove reads the message of a pending move with its body, and passes it to fn. If the
+// message no longer exists, it ends the move instead. The read may wait; see moveReads.
+func (s *shard) loadForMove(box *mailbox, e *queue.Entry, fn func(*message.Message)) {
+	box.reads.waiting = append(box.reads.waiting, request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, key: box.offloaded, retry: true, then: func(p *page) {
+		if len(p.entries) == 0 {
+			// The message no longer exists. If it was persistent, it was counted when it left the
+			// store. If it was non-persistent and offloaded to disk, it is lost.
+			s.settleMoved(&exit{box: box, entry: e, reason: ReasonSpillLost})
+			return
+		}
+		fn(p.entries[0].Value.(*message.Message))
+	}})
+	box.startReads()
+}
+
+// moveReads limits the bodies that a mailbox reads for its dead letters, because a whole prefetch can fail or expire at once.
+type moveReads struct {
+	waiting []request
+	started map[*queue.Entry]int // the size of each message, until its move ends or its read fails
+	bytes   int                  // the sum of started
+}
+
+// startReads starts the waiting reads up to maxDyingBytes, or all of them before an ended mailbox drops its offloaded messages.
+func (b *mailbox) startReads() {
+	r := &b.reads
+	for len(r.waiting) > 0 && (r.bytes < maxDyingBytes || b.deleted.Load()) {
+		e := r.waiting[0].query.Entries[0]
+		put(&r.started, e, e.Size)
+		r.bytes += e.Size
+		b.shard.loader.inbox.post(r.waiting[0])
+		r.waiting[0], r.waiting = request{}, r.waiting[1:]
+	}
+	if len(r.started) == 0 {
+		*r = moveReads{}
+	}
+}
+
+// endRead lets the next reads use the memory of e.
+func (b *mailbox) endRead(e *queue.Entry) {
+	b.reads.bytes -= b.reads.started[e]
+	delete(b.reads.started, e)
+	b.startReads()
+}
+
+// moveMessageToDLQ continues moveToDLQ. bare means that m lacks its body.
+func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause) {
+	if cause == queue.AfterPurge {
+		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ReasonPurged, bin: box.purgeBin})
+		return
+	}
+	fate := box.fateOf(e, m, cause)
+	to := fate.to
+	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !fate.discarded {
+		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
+		return
+	}
+	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate, unreported: &cause}
+	if to.IsZero() {
+		b.reason = deadLetterReasons[cause].discarded
+		duplicate := cause == queue.Rejected && !e.Volatile && strings.HasPrefix(e.Note, broker.CauseDuplicate)
+		if duplicate || cause == queue.Overflow && box.binsOverflow(e, m) {
+			s.moveToBin(b)
+		} else {
+			s.moves.add(s, b)
+		}
+		return
+	}
+	if start := &box.startExcess; cause == queue.Overflow && (start.messages > 0 || start.bytes > 0) {
+		*start, b.startExcess = start.minus(pendingVolume(e, m)), true
+	}
+	s.addDeadLetter(b)
+}
+
+// passOnStartExcess adds a dead letter to the start excess of its targets, so that the bin keeps the
+// message that the letter displaces there; see binsOverflow.
+func (b *dlqMove) passOnStartExcess() {
+	if !b.startExcess {
+		return
+	}
+	b.startExcess = false // the move may be retried
+	v := storedVolume(b.entry, b.letter)
+	for _, box := range b.to.boxes {
+		if box.policy().Overflow == OverflowDropOldest {
+			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.startExcess = box.startExcess.plus(v) }})
+		}
+	}
+}
+
+// addDeadLetter resolves the destination of a dead letter, and queues its move.
+func (s *shard) addDeadLetter(b dlqMove) {
+	letter := deadLetter(s.master.asCopy(b.msg), b.box, b.fate, b.cause, s.master.now())
+	if retryable(b.msg) && s.master.keepsOriginIn(b.box.dest, b.box.dest, b.msg) {
+		keepOrigin(letter, b.msg)
+	} else if b.box.durable != nil && !b.box.isOriginOf(letter) { // the rule that led to the subscription is gone
+		letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: b.box.dest.Name})
+	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
+		seen := s.master.asDelivered(b.box.dest, b.msg)
+		from := seen.Original
+		if seen.Destination.Kind == message.Topic && session.IsQueue(b.box.dest.Name) { // see VirtualTopic.Original
+			from = seen.Destination
+		}
+		if from.Kind == message.Topic {
+			letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: from.Name})
+		}
+	}
+	b.letter = b.box.withDelay(letter, b.entry)
+	s.resolveDLQ(b)
+}
+
+// keepsOriginIn reports whether a dead letter keeps its first origin when it fails in d, or is moved there from the
+// queue from. Of several copies, only the one at the letter's destination does, or a retry would duplicate the message.
+func (ms *master) keepsOriginIn(d, from message.Destination, m *message.Message) bool {
+	if !hasFailed(m) || m.Original.IsZero() || ms.isDLQ(m.Original) || from != m.Destination && !ms.onlyCopy(from, m) {
+		return false
+	}
+	return ms.isDLQ(d) || d == ms.policy(d).DeadLetter.shared() || ms.isDLQ(m.Destination) && ms.onlyCopy(d, m)
+}
+
+// onlyCopy reports whether the rules store m nowhere but in the queue d.
+func (ms *master) onlyCopy(d message.Destination, m *message.Message) bool {
+	rt, err := ms.plannedRoute(m.Destination)
+	return err == nil && d.Kind == message.Queue && !slices.ContainsFunc(rt.legs, func(l leg) bool {
+		return l.to != d && l.takes(m) && (l.to.Kind == message.Queue || len(ms.registry.durablesOf(l.to.Name)) > 0)
+	})
+}
+
+// keepOrigin gives letter the origin of the earlier dead letter that has failed in its dead letter queue.
+// A retry to that queue would remove the dead letter fields, and no further retry would find the origin.
+func keepOrigin(letter, earlier *message.Message) {
+	letter.Original = earlier.Original
+	for _, p := range earlier.Properties {
+		if describesOrigin(p) {
+			letter.Properties = append(letter.Properties, p)
+		}
+	}
+}
+
+// describesOrigin reports whether p complements the original destination of a dead letter.
+func describesOrigin(p message.Property) bool {
+	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propUnverified || p.Name == propTopic || p.Name == propFailedAt
+}
+
+// addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.
+func (s *shard) addResolved(b dlqMove, g dlqTarget) {
+	if b.bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
+		s.loadForMove(b.box, b.entry, func(m *message.Message) {
+			b.msg, b.bare = m, false
+			s.addDeadLetter(b)
+		})
+		return
+	}
+	b.to = g
+	s.moves.add(s, b)
+}
+
+// deadLetterReasons maps each cause to two exit reasons: one if the message is dead-lettered, and
+// one if it is discarded.
+var deadLetterReasons = [...]struct{ moved, discarded Reason }{
+	queue.Expired:   {ReasonExpired, ReasonExpiredDiscarded},
+	queue.Exhausted: {ReasonRedeliveryLimit, ReasonFailedDiscarded},
+	queue.Rejected:  {ReasonRejected, ReasonFailedDiscarded},
+	queue.Overflow:  {ReasonQueueFull, ReasonQueueFullDiscarded},
+}
+
+// nonPersistent reports whether the dead letter policy treats a message as non-persistent. In a
+// temporary queue, where all messages are only in memory, the delivery mode that the sender chose
+// decides.
+func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
+	return e.Volatile && (b.dest.Kind != message.TempQueue || !m.Persistent)
+}
+
+// discards reports whether p discards an undeliverable message.
+func (p *DeadLetter) discards(volatile bool, cause queue.Cause) bool {
+	return p.Kind == DeadLetterDiscard || volatile && !p.ProcessNonPersistent ||
+		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
+}
+
+// A letterFate holds the origin, destination and time to live of a dead letter, or records that the message is discarded.
+type letterFate struct {
+	from, to  message.Destination // see deadLettersTo
+	life      time.Duration
+	discarded bool
+}
+
+// fateOf decides the fate of an undeliverable message. In a durable subscription to several topics, the policy of
+// the message's own topic decides, as in ActiveMQ. Only a message that the subscription's policy also discards is destroyed.
+func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) letterFate {
+	if b.isTopicSubscriber() {
+		return letterFate{discarded: true}
+	}
+	volatile, p, from := b.nonPersistent(e, m), b.policy().DeadLetter, b.destination(m)
+	if b.durable != nil && b.wildcard && !b.shard.master.rules().Policies.Drop.All {
+		names, found := b.topicsOf(m), false
+		if len(names) == 0 && p.discards(volatile, cause) { // the rules have changed, so the topic is unknown
+			p = DefaultPolicy().DeadLetter
+		}
+		ordinary := slices.DeleteFunc(slices.Clone(names), message.IsReservedTopic) // first, because the subscriber may skip a retry under another name
+		for _, name := range append(ordinary, names...) {
+			if own := b.topicDeadLetter(name, cause); !own.discards(volatile, cause) && (!found || own.keepsLonger(&p)) {
+				if p, found = own, true; !from.Composite() { // the list of a bridge's subscription stays whole
+					from = message.Destination{Kind: message.Topic, Name: name}
+				}
+			}
+		}
+	}
+	if p.discards(volatile, cause) {
+		return letterFate{discarded: true}
+	}
+	return letterFate{from: from, to: b.deadLettersTo(&p, e, m, from, cause), life: p.Expiration}
+}
+
+// keepsLonger reports whether p keeps the dead letter of a topic longer than other does. A dead letter topic may have
+// no subscriber.
+func (p *DeadLetter) keepsLonger(other *DeadLetter) bool {
+	toTopic := func(p *DeadLetter) bool { return p.Kind == DeadLetterIndividual && p.TopicForTopics }
+	if toTopic(p) != toTopic(other) {
+		return toTopic(other)
+	}
+	return other.Expiration > 0 && (p.Expiration <= 0 || p.Expiration > other.Expiration)
+}
+
+// topicDeadLetter returns the dead letter policy of one topic of a subscription. If the limits of that topic might not
+// have removed the message, the result keeps it.
+func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) DeadLetter {
+	sub, topic := b.policy(), b.shard.master.policy(message.Destination{Kind: message.Topic, Name: name})
+	asStrict := func(limit, other int64) bool { return other <= 0 || limit > 0 && limit <= other }
+	p := topic.DeadLetter
+	switch {
+	case cause == queue.Expired, cause == queue.Rejected && topic.RedeliveryDelay <= 0:
+	case cause == queue.Overflow && topic.Overflow == OverflowDropOldest && asStrict(topic.QueueMessages, sub.QueueMessages) && asStrict(topic.QueueBytes, sub.QueueBytes):
+	case (cause == queue.Exhausted || cause == queue.Rejected && sub.RedeliveryDelay > 0) && asStrict(int64(topic.MaxRedeliveries)+1, int64(sub.MaxRedeliveries)+1):
+	default:
+		if p.Kind == DeadLetterDiscard {
+			p = DefaultPolicy().DeadLetter
+		}
+		p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, true, false, 0
+	}
+	return p
+}
+
+// deadLettersTo returns the dead letter destination for a message of the mailbox, or the zero
+// Destination if there is none. A dead letter that fails again can go only to the shared dead
+// letter queue, because each individual dead letter queue would otherwise create the next, without
+// end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
+// has no destination.
+func (b *mailbox) deadLettersTo(p *DeadLetter, e *queue.Entry, m *message.Message, from message.Destination, cause queue.Cause) message.Destination {
+	if discard, _ := m.Property(message.DiscardOnExpiry); discard == true && cause == queue.Expired {
+		if id, limited := m.Property(session.ExpiryOf); !limited || id == m.ID {
+			return message.Destination{}
+		}
+	}
+	if (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
+		return message.Destination{}
+	}
+	to := b.shard.master.deadLetterDestination(p, b, from)
+	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to) ||
+		mayCirculate(m, b.recipientsOf(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause))) {
+		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
+	}
+	if to == b.dest && b.durable == nil {
+		return message.Destination{}
+	}
+	return to
+}
+
+// recipientsOf returns the mailboxes of a dead letter topic that would select the dead letter of m.
+func (b *mailbox) recipientsOf(e *queue.Entry, m *message.Message, fate letterFate, cause queue.Cause) []*mailbox {
+	ms := b.shard.master
+	letter := b.withDelay(deadLetter(m, b, fate, causeText(m, e, b, cause), ms.now()), e)
+	return slices.DeleteFunc(slices.Clone(ms.rules().deadLetterTargets(fate.to.Name)), func(box *mailbox) bool { return !box.accepts(letter, nil) })
+}
+
+// unroutableLetter returns the dead letter of a scheduled message that cannot reach its
+// destination. It returns nil if the policies of all its parts discard such a message.
+func (ms *master) unroutableLetter(m *message.Message, cause error) *message.Message {
+	rt, err := ms.plannedRoute(m.Destination)
+	persistent := m.Persistent || err == nil && rt.persistent
+	var p *DeadLetter
+	parts, _ := m.Destination.Split() // the send has checked the list
+	for _, one := range parts {
+		own := ms.policy(one).DeadLetter
+		own.TopicForQueues, own.TopicForTopics = false, false // a topic without a subscriber would drop the message
+		if !own.discards(!persistent && !ms.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected) && (p == nil || own.keepsLonger(p)) {
+			p = &own
+		}
+	}
+	if p == nil {
+		return nil
+	}
+	from := &mailbox{dest: m.Destination}
+	fate := letterFate{from: m.Destination, to: ms.deadLetterDestination(p, from, m.Destination), life: p.Expiration}
+	letter := deadLetter(m, from, fate, cause.Error(), ms.now()).With(propUnrouted, true)
+	if len(letter.AppendHeader(nil)) > store.MaxHeader {
+		return minimalDeadLetter(letter)
+	}
+	return letter
+}
+
+// isTopicSubscriber reports whether the mailbox belongs to a non-durable topic subscription. Its
+// messages are never dead-lettered.
+func (b *mailbox) isTopicSubscriber() bool { return b.dest.Kind.IsTopic() && b.durable == nil }
+
+// maxDLQName limits the name of an individual dead letter queue, in bytes. The shared queue is used
+// instead of a longer name.
+const maxDLQName = 1024
+
+// shared returns the shared dead letter queue.
+func (p *DeadLetter) shared() message.Destination {
+	if p.Queue == "" || len(p.Queue) > store.MaxName { // a queue with that name cannot be created
+		return message.Destination{Kind: message.Queue, Name: DefaultPolicy().DeadLetter.Queue}
+	}
+	return message.Destination{Kind: message.Queue, Name: p.Queue}
+}
+
+// deadLetterDestination applies p to a message of b whose origin is from. No limit refuses a dead letter queue. Once half of
+// the destinations exist, a new one therefore needs a source that bounds their number; see deadLetterCreator. Other letters
+// share one queue. It has the strategy's affixes, because the shared dead letter queue can have other readers and limits.
+func (ms *master) deadLetterDestination(p *DeadLetter, b *mailbox, from message.Destination) message.Destination {
+	to, reg := ms.confined(p.destinationFor(b, from.Name)), &ms.registry
+	if to.Kind != message.Queue || to == p.shared() || !reg.resources.halfOfDestinations() || reg.has(to) {
+		return to
+	}
+	limitsUsers := reg.resources.limit[resDestination].user != nil
+	if p.PerDurable && b.durable != nil || limitsUsers && (ms.rules().Policies.deadLetterTo(from) || !reg.has(from)) {
+		common := *p
+		common.PerDurable = false
+		return common.destinationFor(b, "Quorate.Overflow")
+	}
+	return to
+}
+
+// destinationFor returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an
+// individual name consists of the prefix, the source name, ".client:name" for a durable
+// subscription if PerDurable is set, and the suffix.
+func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destination {
+	shared := p.shared()
+	if p.Kind != DeadLetterIndividual || b.dest.Kind.IsTemp() { // any client can choose any temporary name
+		return shared
+	}
+	prefix, suffix, topic := p.QueuePrefix, p.QueueSuffix, p.TopicForQueues
+	if b.dest.Kind.IsTopic() {
+		prefix, suffix, topic = p.TopicPrefix, p.TopicSuffix, p.TopicForTopics
+	}
+	name := prefix + source
+	if p.PerDurable && b.durable != nil {
+		name += "." + b.durable.Client + ":" + b.durable.Name
+	}
+	name += suffix
+	switch {
+	case len(name) > maxDLQName || (message.Destination{Kind: message.Queue, Name: name}).Composite():
+		return shared
+	case topic:
+		return message.Destination{Kind: message.Topic, Name: name}
+	case session.IsQueue(name): // the MQTT session would consume or delete its own dead letters
+		return shared
+	}
+	return message.Destination{Kind: message.Queue, Name: name}
+}
+
+// isDLQ reports whether the mailbox is the dead letter queue of any policy.
+func (b *mailbox) isDLQ() bool {
+	if b.dest.Kind != message.Queue {
+		return false
+	}
+	rules := b.shard.master.rules()
+	known := b.dlqCache.Load()
+	if known>>1 != rules.serial {
+		if known = rules.serial << 1; rules.Policies.isDLQ(b.dest.Name) {
+			known |= 1
+		}
+		b.dlqCache.Store(known)
+	}
+	return known&1 == 1
+}
+
+func (ms *master) isDLQ(d message.Destination) bool {
+	return d.Kind == message.Queue && ms.rules().Policies.isDLQ(d.Name)
+}
+
+// isDLQ reports whether any policy sends dead letters to the named queue.
+func (ps *Policies) isDLQ(name string) bool {
+	return ps.deadLetterTo(message.Destination{Kind: message.Queue, Name: name})
+}
+
+// deadLetterTo reports whether any policy sends dead letters to a queue or topic.
+func (ps *Policies) deadLetterTo(d message.Destination) bool {
+	if ps.Default == nil {
+		p := DefaultPolicy()
+		if p.DeadLetter.uses(d) {
+			return true
+		}
+	} else if ps.Default.Policy.DeadLetter.uses(d) {
+		return true
+	}
+	for i := range ps.Entries {
+		if ps.Entries[i].Policy.DeadLetter.uses(d) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *DeadLetter) uses(d message.Destination) bool {
+	switch topic := d.Kind.IsTopic(); p.Kind {
+	case DeadLetterDiscard:
+		return false
+	case DeadLetterIndividual:
+		return p.TopicForQueues == topic && hasAffixes(d.Name, p.QueuePrefix, p.QueueSuffix) ||
+			p.TopicForTopics == topic && hasAffixes(d.Name, p.TopicPrefix, p.TopicSuffix)
+	}
+	return d == message.Destination{Kind: message.Queue, Name: p.Queue}
+}
+
+// hasAffixes reports whether name has the prefix and the suffix. At least one of the two must be
+// non-empty.
+func hasAffixes(name, prefix, suffix string) bool {
+	return prefix+suffix != "" && len(name) > len(prefix)+len(suffix) &&
+		strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
+}
+
+// minimalDeadLetter shortens a dead letter whose header is too long. It removes the properties that
+// the broker added, except for propCause, which stays with an empty value to mark the message as a
+// dead letter. The origin stays whole or not at all, because a retry must reach only that origin.
+func minimalDeadLetter(letter *message.Message) *message.Message {
+	c := *letter
+	if c.Identity = ""; !isDeadLetter(letter) {
+		return &c
+	}
+	c.Properties = slices.DeleteFunc(slices.Clone(letter.Properties), func(p message.Property) bool {
+		return p.Name == propCause || p.Name == propExpiration || p.Name == propMode
+	})
+	c.Properties = append(c.Properties, message.Property{Name: propCause, Value: ""})
+	if slices.ContainsFunc(c.Properties, describesOrigin) && len(c.AppendHeader(nil)) > store.MaxHeader {
+		c.Properties, c.Original = slices.DeleteFunc(c.Properties, describesOrigin), message.Destination{}
+	}
+	return &c
+}
+
+func isDeadLetter(m *message.Message) bool {
+	_, ok := m.Property(propCause)
+	return ok
+}
+
+func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cause) string {
+	switch cause {
+	case queue.Expired:
+		return fmt.Sprintf("java.lang.Throwable: Message Expired. Expiration:%d", m.Expiration)
+	case queue.Exhausted:
+		return fmt.Sprintf("Delivery[%d] exceeds redelivery policy limit: %d", e.Count, box.policy().MaxRedeliveries)
+	case queue.Overflow:
+		return "The queue was full"
+	}
+	if e.Note != "" {
+		return e.Note
+	}
+	return rejectedCause
+}
+
+// deadLetter returns the copy of m for the dead letter queue. As in ActiveMQ, the copy is always
+// persistent, and properties record the original delivery mode and expiration.
+func deadLetter(m *message.Message, box *mailbox, fate letterFate, cause string, now int64) *message.Message {
+	m = withoutReached(m)
+	c := *m
+	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
+	for _, p := range m.Properties {
+		if p.Name != propCause && !describesOrigin(p) && (p.Name != propExpiration || m.Expiration == 0) {
+			c.Properties = append(c.Properties, p)
+		}
+	}
+	c.Properties = append(c.Properties, message.Property{Name: propCause, Value: cause})
+	if _, noted := c.Property(propExpiration); !noted {
+		c.Properties = append(c.Properties, message.Property{Name: propExpiration, Value: m.Expiration})
+	}
+	if !m.Persistent {
+		c.Properties = append(c.Properties, message.Property{Name: propMode, Value: "NON_PERSISTENT"})
+	}
+	if c.Original = fate.from; box.durable != nil {
+		c.Properties = append(c.Properties, message.Property{Name: propSubscription, Value: box.name})
+	}
+	c.Destination, c.Persistent, c.Expiration = fate.to, true, 0
+	if fate.life > 0 {
+		c.Expiration = now + fate.life.Milliseconds()
+	}
+	return &c
+}
+
+// routesDeadLetters reports whether the dead letters for d need its route: a composite destination
+// or a mirror covers d, or one of its consumer queues.
+func (rs *ruleSet) routesDeadLetters(d message.Destination) bool {
+	if d.Kind != message.Topic {
+		return rs.applyTo(d)
+	}
+	return rs.isComposite(d) || slices.ContainsFunc(rs.deadLetterTargets(d.Name), func(b *mailbox) bool { return b.durable == nil && rs.applyTo(b.dest) })
+}
+
+// mayReceiveFrom reports whether a dead letter topic may lead back to the mailbox.
+func (b *mailbox) mayReceiveFrom(topic message.Destination) bool {
+	rules := b.shard.master.rules()
+	return rules.routesDeadLetters(topic) || slices.Contains(rules.deadLetterTargets(topic.Name), b)
+}
+
+// createDeadLetterTarget creates the destination of a dead letter, and those that it is forwarded to. It blocks.
+func (ms *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, err error) {
+	d := letter.Destination
+	g.epoch = ms.registry.epoch.Load()
+	if d.Kind.IsTopic() {
+		g.topic, err = ms.topic(createDLQOp, d)
+	} else {
+		g.boxes = make([]*mailbox, 1)
+		g.boxes[0], err = ms.queueFor(ms.ctx, createDLQOp, d, ms.deadLetterCreator(letter))
+	}
+	if err != nil {
+		return g, err
+	}
+	rules := ms.rules()
+	if d.Kind.IsTopic() {
+		rules.awaitDeclared() // a missing consumer queue of a virtual topic would receive no copy
+		if !rules.isComposite(d) {
+			g.boxes = rules.deadLetterTargets(d.Name)
+		}
+	}
+	if !rules.routesDeadLetters(d) {
+		return g, nil
+	}
+	if g.route, err = ms.routeFor(ms.ctx, createDLQOp, d, letter, nil); err != nil && ms.host.ShouldLog("forward "+d.Name) {
+		ms.logFailure(err, "Cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
+	}
+	return g, nil
+}
+
+// forward applies the route of a composite dead letter destination to one dead letter. If no other
+// queue or durable subscription takes the dead letter, it goes to the composite destination itself.
+func (b *dlqMove) forward() {
+	g := &b.to
+	rt := g.route
+	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ReasonExpired || b.reason == ReasonQueueFull) {
+		return // a dead letter that expired or overflowed again is not forwarded: such a cycle needs no consumer, and each round would multiply the copies
+	}
+	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.targets, func(l target) bool { return l.box == b.box }) {
+		return // the route leads back to the source mailbox, so the other targets already received their copies
+	}
+	var boxes, mirrors []*mailbox
+	for _, l := range rt.targets {
+		if l.box.id != 0 && l.box != b.box && (l.condition == nil || l.condition(b.letter, nil)) {
+			if boxes = append(boxes, l.box); l.own != nil && !l.own(b.letter, nil) {
+				mirrors = append(mirrors, l.box)
+			}
+		}
+	}
+	if onlyMirrors := len(mirrors) == len(boxes); onlyMirrors && (g.topic != nil || slices.Contains(g.boxes, b.box)) {
+		boxes = nil
+	} else if onlyMirrors {
+		boxes = append(boxes, g.boxes...)
+	}
+	if len(boxes) > 0 && !mayCirculate(b.msg, boxes) {
+		g.boxes, g.mirrors, g.topic = boxes, mirrors, nil
+	}
+	for _, s := range rt.topics {
+		if s.topic != g.topic && (s.condition == nil || s.condition(b.letter, nil)) {
+			if g.forwarded = append(g.forwarded, s.topic); s.mirrored {
+				g.mirrorTopics = append(g.mirrorTopics, s.topic)
+			}
+		}
+	}
+}
+
+// recipients returns the mailboxes without the mirrors; see route.recipients.
+func (g *dlqTarget) recipients() []*mailbox {
+	if len(g.mirrors) == 0 {
+		return g.boxes
+	}
+	return slices.DeleteFunc(slices.Clone(g.boxes), func(b *mailbox) bool { return slices.Contains(g.mirrors, b) })
+}
+
+// topics returns the topics whose non-durable subscribers receive the dead letter.
+func (g *dlqTarget) topics() []*topic {
+	if g.topic == nil {
+		return g.forwarded
+	}
+	return append(slices.Clip(g.forwarded), g.topic)
+}
+
+// hasSubscriber reports whether a connected subscriber selects the dead letter. A bridge does not count, because it may skip the letter.
+func (b *dlqMove) hasSubscriber() bool {
+	connected := func(box *mailbox) bool {
+		return box.durable != nil && box.stats.consumers.Load() > 0 && !box.ofBridge() && !box.hides(b.letter)
+	}
+	return slices.ContainsFunc(b.to.recipients(), connected) || slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
+		return !slices.Contains(b.to.mirrorTopics, t) &&
+			slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) })
+	})
+}
+
+const (
+	// holdTime is how long a rejected dead letter is withheld from consumers. Without the pause, a
+	// consumer that always rejects the message would receive it again in a tight loop.
+	holdTime = 30 * time.Second
+	// maxHeld is the number of held messages above which a queue reads no further pages.
+	maxHeld = 20_000
+)
+
+// heldMessages are dead letters whose dead letter queue is full, or that have no further queue
+// to go to. They stay pending. They are delivered again after holdTime,
+// or as soon as a consumer of the queue closes. Only the shard uses them.
+type heldMessages struct {
+	entries []*queue.Entry
+	until   int64 // milliseconds since 1970; 0: no message is held
+
+	rejecter *queue.Consumer // the consumer that last rejected a message of the mailbox
+	resume   *time.Timer     // see pauseOverflow
+}
+
+// hold keeps a message in its queue although the machine has marked it for dead-lettering.
+func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
+	if !e.Volatile {
+		e.Value = nil // the message can be read again from the store
+	} else if m, ok := e.Value.(*message.Message); ok && s.master.cfg.Spill != nil && box.machine != nil && e.State() == queue.Held && !e.Bare {
+		s.offload(box, e, m) // no limit counts a message that has come from the spill
+	}
+	e.Redelivered, e.Inherited = true, false
+	box.moveEnded(e)
+	h := &box.held
+	if h.entries = append(h.entries, e); len(h.entries) <= maxHeld {
+		s.releaseMove(box)
+	}
+	switch {
+	case h.rejecter != nil && h.rejecter.Gone(): // the consumer closed while the message was read from the store
+		h.until = s.now()
+	case h.until == 0:
+		h.until = s.now() + holdTime.Milliseconds()
+	}
+	s.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the next dispatch sets the alarm
+	if s.master.host.ShouldLog("held " + box.name) {
+		s.master.cfg.Logger.Warn(warning, "destination", box.dest.String())
+	}
+}
+
+// pauseOverflow stops OverflowDropOldest for holdTime, because the dead letter queue has refused a message. The held
+// messages return at the next dispatch. If one never fits there, only a consumer or an operator can unblock the queue.
+func (b *mailbox) pauseOverflow() {
+	h := &b.held
+	if h.until = b.shard.now(); b.intake.overflowPaused.Swap(true) {
+		return
+	}
+	if h.resume != nil {
+		h.resume.Stop()
+	}
+	h.resume = time.AfterFunc(holdTime, func() {
+		b.shard.inbox.post(event{kind: evFunc, box: b, call: func() {
+			if b.intake.overflowPaused.Load() && !b.deleted.Load() {
+				b.intake.stalled.Store(true)
+				b.intake.overflowPaused.Store(false)
+				b.open()
+			}
+		}})
+	})
+}
+
+// releaseHeld makes the held messages of a mailbox deliverable again.
+func (s *shard) releaseHeld(box *mailbox) {
+	entries := box.held.entries
+	box.held.entries, box.held.until = nil, 0
+	for i, e := range entries {
+		if i >= maxHeld {
+			s.releaseMove(box)
+		}
+		if box.machine != nil {
+			box.machine.Release(e)
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package master
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// awaitSpace blocks while a limit refuses s in a request of size bytes, until the send times out.
+func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size int64) error {
+	l := u.fullFor(s, size)
+	if l == nil {
+		return nil
+	}
+	b := u.block(c, s.msg.Destination, l, s)
+	defer b.end()
+	for {
+		changed := u.wait()
+		if l = u.fullFor(s, size); l == nil {
+			return nil
+		}
+		b.why = l
+		if err := b.wait(ctx, changed, nil); err != nil {
+			return err
+		}
+	}
+}
+
+// A blockReason is the limit that blocks a sender.
+type blockReason interface {
+	fmt.Stringer
+	key() string                  // key for rate-limiting the log lines
+	usage() (string, int64)       // name of the limit, and the amount in use
+	describeUsage(*master) string // describes the usage and its largest holders; may be empty
+}
+
+func (l *limit) key() string            { return l.name }
+func (l *limit) usage() (string, int64) { return l.name, l.used }
+
+func (l *limit) describeUsage(ms *master) string {
+	s := fmt.Sprintf("%d bytes are used", l.used)
+	if h := ms.usage.heldBy(l); h != "" {
+		s += ", most by " + h
+	}
+	if l.why != "" {
+		s += "; " + l.why
+	}
+	return s
+}
+
+// A blockedSend is a send that is blocked by flow control.
+type blockedSend struct {
+	u       *usage
+	c       *localConn
+	dest    message.Destination
+	why     blockReason
+	first   string // the initial reason, for BlockedStats
+	since   time.Time
+	timer   *time.Timer // runs for timeout; nil if the send fails without waiting
+	timeout time.Duration
+	size    int64 // its part of the blockedBytes of u and c
+	logged  bool
+	excess  bool // see overBlockedLimit
+	failed  bool // the send was refused, or its connection ended
+}
+
+const defaultSendTimeout = 10 * time.Second
+
+// resultTimeout replaces defaultSendTimeout for a result, which is a send with Producer.NoReply on a connection
+// that also consumes (see isWorker). Any other Limits.SendTimeout applies to all sends. The wait is limited, because
+// the requests behind a blocked send keep their memory, and the connection may keep deliveries.
+const resultTimeout = 5 * time.Minute
+
+// mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
+func (s *outgoing) mayBeResult() bool { return s.noReply && s.msg.Size() <= budget.FreeInput }
+
+// ownBlockedBytes is the part of a connection's blocked sends that other connections cannot take; see overBlockedLimit.
+const ownBlockedBytes = 2 << 20
+
+// overBlockedLimit reports whether a send fails at once, given the bytes of the blocked sends of its connection and of all.
+// Each session or link can have one. A node that stopped reading instead would miss the acknowledgements that free them.
+// A refusal loses a send that requests no confirmation, so other connections do not count against it.
+func (u *usage) overBlockedLimit(s *outgoing, own, all int64) bool {
+	limit := u.master.share(limits.BlockedSendMemory)
+	return own > limit || !s.noReply && own > ownBlockedBytes && all > limit
+}
+
+// maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.
+const maxUnbudgeted = 2 * budget.FreeInput
+
+// block registers a blocked request whose first message is s, logs a warning and emits the events.
+func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s *outgoing) *blockedSend {
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.master)), since: time.Now(), timeout: u.master.cfg.Limits.SendTimeout}
+	u.mu.Lock()
+	u.blocked[b] = struct{}{}
+	u.mu.Unlock()
+	if size := s.msg.Size(); size <= maxUnbudgeted {
+		b.size = int64(size)
+	}
+	own, all := c.blockedBytes.Add(b.size), u.blockedBytes.Add(b.size)
+	if b.size > 0 && u.overBlockedLimit(s, own, all) {
+		b.timeout, b.excess = 0, true
+	}
+	if b.timeout > 0 {
+		if s.mayBeResult() && b.timeout == defaultSendTimeout && c.isWorker() && !c.overdue.Load() {
+			b.timeout = resultTimeout
+		}
+		b.timer = time.NewTimer(b.timeout)
+	}
+	if u.blockedCount.Add(1) == 1 {
+		select {
+		case u.wake <- struct{}{}:
+		default:
+		}
+	}
+	b.logged = u.master.host.ShouldLog(why.key())
+	if b.logged {
+		u.master.cfg.Logger.Warn(b.stopMessage(why, dest.String()), "client", c.Info().ClientID, "remote", c.Info().Remote, "usage", why.describeUsage(u.master))
+	}
+	u.master.adviseBlocked(b)
+	return b
+}
+
+// isWorker reports whether the connection has a consumer whose acknowledgements can overtake a blocked send.
+// It stays true, because the sends behind a blocked one outlive the consumers of a disconnected client.
+func (c *localConn) isWorker() bool {
+	if slices.ContainsFunc(c.subscriptions(), func(s *subscription) bool { return s.spec.TakesWork() }) {
+		c.worker.Store(true)
+	}
+	return c.worker.Load()
+}
+
+// stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
+// error.
+func (b *blockedSend) stopMessage(why blockReason, dest string) string {
+	return fmt.Sprintf("%v. Stopping producer (%s) to prevent flooding %s", why, b.c.name(), dest)
+}
+
+// wait waits until one of two channels is ready. It returns an error if the send times out or ctx
+// ends.
+func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) error {
+	if b.timer == nil {
+		return b.refuse()
+	}
+	select {
+	case <-one:
+		return nil
+	case <-other:
+		return nil
+	case <-b.timer.C:
+		return b.refuse()
+	case <-ctx.Done():
+		b.failed = true
+		return ctx.Err()
+	}
+}
+
+func (b *blockedSend) refuse() error {
+	b.failed = true
+	why, dest := b.why, b.dest.String()
+	if o, ok := why.(*queueFull); ok {
+		dest = b.c.nameOf(o.box)
+		why = o.named(dest)
+	}
+	text := b.stopMessage(why, dest)
+	if _, shared := b.why.(*limit); !shared || b.c.mayReadEverything() { // the usage names other destinations and their clients
+		text += ": " + b.why.describeUsage(b.u.master)
+	}
+	if b.timer != nil {
+		text += fmt.Sprintf("; timed out after %v", b.timeout)
+	} else if b.excess {
+		text += fmt.Sprintf("; the broker already has %d MiB of blocked sends, and over %d MiB from this connection", b.u.master.share(limits.BlockedSendMemory)>>20, ownBlockedBytes>>20)
+	}
+	return &broker.Error{Kind: broker.KindResourceLimit, Op: "send", Detail: text, NoSpace: true}
+}
+
+// stop makes later calls of wait fail at once.
+func (b *blockedSend) stop() {
+	if b.timer != nil {
+		b.timer.Stop()
+		b.timer = nil
+	}
+}
+
+// end unregisters the blocked send.
+func (b *blockedSend) end() {
+	b.u.blockedCount.Add(-1)
+	b.c.blockedBytes.Add(-b.size)
+	b.u.blockedBytes.Add(-b.size)
+	b.u.mu.Lock()
+	delete(b.u.blocked, b)
+	b.u.mu.Unlock()
+	b.stop()
+	if !b.failed || b.timeout > b.u.master.cfg.Limits.SendTimeout {
+		b.c.overdue.Store(b.failed)
+	}
+	if b.logged && !b.failed {
+		b.u.master.cfg.Logger.Info(fmt.Sprintf("Producer (%s) to %v resumed after %v", b.c.name(), b.dest, time.Since(b.since).Round(time.Millisecond)))
+	}
+}

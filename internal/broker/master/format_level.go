@@ -1,0 +1,71 @@
+package master
+
+import (
+	"strings"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// raiseFormatLevel logs store.FormatLevel, unless the log has it. It is the first step of a term, so
+// all other code may use every format. No member is asked, because a node that cannot read that level
+// is refused as a peer.
+//
+// Below that level, a master may have served without knowing handovers or the markers of backfills.
+// Such a record is reliable only if it is from the previous term. The same batch deletes the others,
+// so that a master can trust every record that it finds afterwards.
+func (ms *master) raiseFormatLevel() error {
+	st := ms.cfg.Store
+	if st.Level() >= store.FormatLevel {
+		return nil
+	}
+	var b store.Batch
+	b.Level(store.FormatLevel)
+	for _, q := range st.Queues() {
+		switch {
+		case isHandoverQueue(&q) && !ms.beganInPreviousTerm(q.ID):
+			ms.cfg.Logger.Warn(handoverDiscarded, "error", "another node was master in the meantime")
+			b.DeleteQueue(q.ID)
+		case isMarker(&q) && !strings.HasPrefix(q.Name, markerPrefix(st.PreviousTermIndex())):
+			if sub, ok := ms.markedBy(&q); ok { // it stays, because a master may have confirmed it
+				ms.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", sub.Subscription.Client, "subscription", sub.Subscription.Name)
+			}
+			b.DeleteQueue(q.ID)
+		}
+	}
+	_, err := ms.proposeAndWait(ms.ctx, "raise the format level", &b, nil)
+	return err
+}
+
+// beganInPreviousTerm reports whether the first message of a queue is known to be from the previous term.
+func (ms *master) beganInPreviousTerm(q store.QueueID) bool {
+	previous := ms.cfg.Store.PreviousTermIndex()
+	first, err := ms.cfg.Store.Load(q, store.Pos{}, 1, 1)
+	if err != nil || len(first) == 0 {
+		return false
+	}
+	return previous != 0 && first[0].Index > previous
+}
+
+// finishJobRestore schedules the messages in the queue removedJobs. Only a store from below
+// store.FormatLevel has any, because a removed job was then restored like a message. The work can
+// need disk space and outlast a term, so it runs in the background of each master.
+func (ms *master) finishJobRestore() {
+	for _, q := range ms.cfg.Store.Queues() {
+		if q.Kind != store.KindQueue || q.Name != removedJobs {
+			continue
+		}
+		for exists := true; exists && q.Depth > 0; q, exists = ms.cfg.Store.Queue(q.ID) {
+			_, err := ms.restoreJobs(ms.ctx, "restore from the bin", &q)
+			if err == nil {
+				return
+			}
+			if ms.host.ShouldLog("restored jobs") {
+				ms.logFailure(err, "Cannot schedule the messages that were restored from the bin yet")
+			}
+			if timing.Sleep(ms.ctx, binPeriod) != nil {
+				return
+			}
+		}
+	}
+}

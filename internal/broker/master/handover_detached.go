@@ -1,0 +1,417 @@
+package master
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// detachedCheck is the time between two checks of the limits of the detached clients.
+const detachedCheck = 100 * time.Millisecond
+
+// detached holds the temporary destinations and the non-durable topic subscriptions of clients that
+// are expected to reconnect. These objects keep receiving messages. The registry's lock guards
+// them.
+type detached struct {
+	clients map[string]*detachedClient       // by connection id; see also unknownOwner
+	deleted map[message.Destination]struct{} // see noteDeletedLocked
+	added   chan struct{}                    // holds a token after a client was added
+}
+
+// A detachedClient owns the objects of one connection while its client is away.
+type detachedClient struct {
+	conn  *localConn // an internal connection with the id and the user of the closed connection
+	until time.Time
+	temps map[message.Destination]struct{}
+	subs  map[string]*subscription // by Subscription.ID; they have no credit
+
+	parked map[message.Destination]*mailbox // not in the registry; see parkMirror
+}
+
+func (ds *detached) init() {
+	ds.clients, ds.added = map[string]*detachedClient{}, make(chan struct{}, 1)
+}
+
+// holder returns the detached client for which the connection c stands, or nil.
+func (ds *detached) holder(c *localConn) *detachedClient {
+	if d := ds.clients[c.Info().ID]; d != nil && d.conn == c {
+		return d
+	}
+	return nil
+}
+
+// of returns the detached client whose objects c may take over, or nil.
+func (ds *detached) of(c *localConn) *detachedClient {
+	if d := ds.clients[c.Info().ID]; d != nil && d.conn.Info().User == c.Info().User && c.mayReplace(d.conn) {
+		return d
+	}
+	return nil
+}
+
+// detachedClientLocked returns the detached client with a connection id, and restarts its grace
+// period. It returns nil if another user has that id.
+func (ms *master) detachedClientLocked(id, user string, p *broker.Principal) *detachedClient {
+	c := ms.internalConn("")
+	c.Info().ID, c.Info().User = id, user
+	c.Principal.Store(p)
+	d := ms.detached.of(c)
+	switch {
+	case d != nil || ms.detached.clients[id] != nil:
+		c.Cancel()
+	default:
+		d = &detachedClient{conn: c, temps: map[message.Destination]struct{}{}, subs: map[string]*subscription{}, parked: map[message.Destination]*mailbox{}}
+		ms.detached.clients[id] = d
+		select {
+		case ms.detached.added <- struct{}{}:
+		default:
+		}
+	}
+	if d != nil {
+		d.until = time.Now().Add(ms.cfg.Limits.Reconnect)
+	}
+	return d
+}
+
+func (c *localConn) ExpectReconnect() {
+	c.expected.Store(true)
+}
+
+// returns reports whether the client takes over its detached objects after its connection has closed.
+func (c *localConn) returns() bool { return c.Info().Resumes && c.resumable() }
+
+// resumable reports whether the objects of an open connection can be taken over at the next master,
+// by its client or by its edge.
+func (c *localConn) resumable() bool { return (c.Info().Resumes || c.relayed()) && c.Info().Via == "" }
+
+// sameClient reports whether o, which may be nil, has the connection id of c. A client keeps that id
+// when it reconnects, and so does the connection that holds its detached objects.
+func (c *localConn) sameClient(o *localConn) bool { return o != nil && c.localID() == o.localID() }
+
+// resumable reports whether a client can take over the subscription's pending topic messages.
+// Advisory subscriptions start again, with the advisories of the existing objects.
+func (s *subscription) resumable() bool {
+	return s.conn.resumable() && (s.spec.ID != "" || s.conn.relayed()) && s.spec.Via == "" && !s.readsAdvisories()
+}
+
+func (s *subscription) readsAdvisories() bool { return broker.IsAdvisory(s.spec.Destination) }
+
+// topicMailbox returns the mailbox of a non-durable topic subscription, or nil.
+func (s *subscription) topicMailbox() *mailbox {
+	reg := &s.conn.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if s.live == nil {
+		return nil
+	}
+	return s.box
+}
+
+// detachedSpec returns the part of the Spec that applies while the subscription is detached.
+func (s *subscription) detachedSpec() broker.Spec {
+	return broker.Spec{ID: s.ID(), Destination: s.spec.Destination, Selector: s.spec.Selector, NoLocal: s.spec.NoLocal, MaxWaiting: s.spec.MaxWaiting}
+}
+
+// endWithConn ends a subscription whose connection is closing.
+func (s *subscription) endWithConn() {
+	c := s.conn
+	if !c.expected.Load() {
+		s.end(queue.Lost)
+		return
+	}
+	s.noteUnacknowledged()
+	if box := s.topicMailbox(); box != nil && !s.detach() && c.master.handover.begun.Load() && !s.readsAdvisories() {
+		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ReasonNotHandedOver) }})
+	}
+	s.end(queue.Seen)
+}
+
+// detach moves the topics and the mailbox of a subscription to a detached subscription. It reports
+// whether it did.
+func (s *subscription) detach() bool {
+	if !s.conn.returns() || !s.resumable() {
+		return false
+	}
+	c, ms := s.conn, s.conn.master
+	ms.registry.mu.Lock()
+	defer ms.registry.mu.Unlock()
+	d := ms.detachedClientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+	if d == nil || d.subs[s.ID()] != nil {
+		return false
+	}
+	standIn := &subscription{conn: d.conn, spec: s.detachedSpec(), selector: s.selector, carriedOver: true, serial: lastSubSerial.Add(1)}
+	if s.pool != nil {
+		standIn.pool = queue.NewPool(0, nil, creditGranted)
+	}
+	if !standIn.inheritLocked(s, true) {
+		return false
+	}
+	d.subs[s.ID()] = standIn
+	return true
+}
+
+// restoreSubscription creates a detached subscription for one that the previous master had, and
+// returns its mailbox. complete means that none of its messages was discarded.
+func (d *detachedClient) restoreSubscription(spec broker.Spec, complete bool) (*mailbox, error) {
+	const op = "subscribe"
+	sel, err := parseSelector(op, spec.Selector)
+	if err != nil {
+		return nil, err
+	}
+	all, err := spec.Destination.Split()
+	if all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTopic() }); err != nil || len(all) == 0 {
+		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s names no topic", spec.Destination)
+	}
+	if err := d.conn.maySubscribe(all, false, nil); err != nil { // virtual topics affect only the names of queues
+		return nil, err
+	}
+	reg := &d.conn.master.registry
+	reg.mu.RLock()
+	taken := d.subs[spec.ID] != nil
+	reg.mu.RUnlock()
+	if taken { // the client has reused the id, and a handover lists its open subscription first
+		return nil, broker.Errorf(broker.KindInUse, op, "another subscription has the id %s", broker.Clip(spec.ID))
+	}
+	spec.Pull, spec.Resumed = true, true
+	s := &subscription{conn: d.conn, spec: spec, selector: sel, carriedOver: complete, serial: lastSubSerial.Add(1)}
+	if err := s.open(all); err != nil {
+		s.end(queue.Seen)
+		return nil, err
+	}
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	box := s.box
+	box.shard.inbox.post(event{kind: evFunc, call: func() { box.open().Pause(true) }})
+	d.subs[spec.ID] = s
+	return box, nil
+}
+
+// takeOverDetached continues the detached subscription with the same id, if there is one with the
+// same destination and selector, and if the user may still read all of its topics.
+func (s *subscription) takeOverDetached() {
+	c, ms := s.conn, s.conn.master
+	if s.spec.ID == "" {
+		return
+	}
+	ms.registry.mu.Lock()
+	defer ms.registry.mu.Unlock()
+	old := c.detachedLocked(&s.spec)
+	if old == nil {
+		return
+	}
+	delete(ms.detached.of(c).subs, s.spec.ID)
+	s.inherited = s.inheritLocked(old, false)
+	s.carriedOver = s.inherited && old.carriedOver
+}
+
+// detachedLocked returns the subscription that takeOverDetached would continue, or nil. The registry's lock is held.
+func (c *localConn) detachedLocked(spec *broker.Spec) *subscription {
+	d := c.master.detached.of(c)
+	if d == nil {
+		return nil
+	}
+	old := d.subs[spec.ID]
+	if old == nil || old.spec.Destination != spec.Destination || old.spec.Selector != spec.Selector || old.spec.NoLocal != spec.NoLocal || !c.mayReadTopicsOf(old) {
+		return nil
+	}
+	return old
+}
+
+// continuesDetached reports whether a new consumer replaces a detached one. No limit refuses it, because its backlog would be lost.
+func (c *localConn) continuesDetached(spec *broker.Spec) bool {
+	c.master.registry.mu.RLock()
+	defer c.master.registry.mu.RUnlock()
+	return !spec.IsDurable() && !spec.Browser && c.detachedLocked(spec) != nil
+}
+
+// inheritLocked moves the mailbox and the topics of a non-durable topic subscription to s. No
+// published message is missed or duplicated. A paused mailbox does not apply its pending message
+// limit. inheritLocked reports false if old has ended. The registry's lock is held.
+func (s *subscription) inheritLocked(old *subscription, paused bool) bool {
+	from, box := old.live, old.box
+	old.Mu.Lock()
+	i := slices.Index(old.sources, from)
+	if i >= 0 {
+		old.sources = slices.Delete(slices.Clone(old.sources), i, i+1)
+	}
+	old.Mu.Unlock()
+	if i < 0 {
+		return false
+	}
+	// The old source is not marked as closed, because a publisher may have read the old list of
+	// subscribers. Its messages reach the same mailbox.
+	box.sources.Store(new([]*source))
+	box.stats.consumers.Add(-1)
+	s.box, s.live = box, s.newSource(box)
+	s.attach(s.live)
+	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+		m := box.open()
+		m.Leave(from.consumer, queue.Seen)
+		m.Pause(paused)
+		box.expectCredit()
+		m.SetLimits(box.limits())
+	}})
+	for _, t := range old.topics {
+		t.replaceSubscriber(from, s.live)
+	}
+	s.setTopics(old.topics)
+	old.setTopics(nil)
+	watchers := s.conn.master.registry.watchers
+	watchers.remove(old)
+	s.pattern = slices.DeleteFunc(slices.Clone(old.pattern), func(d message.Destination) bool { return !d.Kind.IsTopic() })
+	if len(s.pattern) > 0 {
+		watchers.add(s)
+	}
+	old.live = nil
+	return true
+}
+
+// replaceSubscriber replaces a source in one step. The registry's lock is held.
+func (t *topic) replaceSubscriber(old, next *source) {
+	set := t.subscribers.Load()
+	if set == nil {
+		return
+	}
+	changed := subscriberSet{n: set.n, closed: set.closed, unfiltered: set.unfiltered}
+	changed.parts = slices.Clone(set.parts)
+	for i := range changed.parts {
+		p := &changed.parts[i]
+		if at := slices.Index(p.sources, old); at >= 0 {
+			p.sources = slices.Clone(p.sources)
+			p.sources[at] = next
+		}
+	}
+	t.subscribers.Store(&changed)
+}
+
+// detachedMailboxes returns the mailboxes of the detached subscriptions, and the parked queues.
+func (ms *master) detachedMailboxes() (all []*mailbox) {
+	ms.registry.mu.RLock()
+	defer ms.registry.mu.RUnlock()
+	for _, d := range ms.detached.clients {
+		for _, s := range d.subs {
+			all = append(all, s.box)
+		}
+		all = slices.AppendSeq(all, maps.Values(d.parked))
+	}
+	return all
+}
+
+// refreshDetached applies a change of the access configuration to the detached clients. Like a connection, a client
+// loses its objects if it may no longer read a topic that it receives.
+func (ms *master) refreshDetached() {
+	ms.registry.mu.Lock()
+	for _, d := range ms.detached.clients {
+		d.conn.Principal.Store(ms.principalFor(d.conn.UserRecord()))
+		for _, s := range d.subs {
+			if !d.conn.mayReadTopicsOf(s) {
+				d.until = time.Time{}
+			}
+		}
+	}
+	ms.registry.mu.Unlock()
+	ms.expireDetached(time.Now())
+}
+
+// mayReadTopicsOf reports whether the user may read all topics that s has joined. The registry's lock is held.
+func (c *localConn) mayReadTopicsOf(s *subscription) bool {
+	return !slices.ContainsFunc(s.topics, func(t *topic) bool { return c.mayRead(t.dest, false) != nil })
+}
+
+// detachedLoop deletes the detached objects that exceed their limits. It is idle while there are
+// none.
+func (ms *master) detachedLoop() {
+	for {
+		select {
+		case <-ms.detached.added:
+		case <-ms.ctx.Done():
+			return
+		}
+		for ms.expireDetached(time.Now()) {
+			if timing.Sleep(ms.ctx, detachedCheck) != nil {
+				return
+			}
+		}
+	}
+}
+
+// expireDetached deletes the objects of the clients whose grace period has ended, and reports whether detached clients
+// remain. Until then, flow control bounds their backlog. If the spill overruns nevertheless (see abortAtOverrun), it also
+// deletes the largest backlogs down to twice Limits.Handover, unless a handover has begun.
+func (ms *master) expireDetached(now time.Time) (more bool) {
+	reg, overrun := &ms.registry, ms.usage.spillOverrun() != nil
+	reg.mu.Lock()
+	var ended []*detachedClient
+	var total int64
+	sizes := map[*detachedClient]int64{}
+	for _, d := range ms.detached.clients {
+		if ms.handover.sealed.Load() {
+			break // the objects are being exported
+		}
+		period := ms.cfg.Limits.Reconnect
+		if d.conn.Info().ID == unknownOwner {
+			period = ms.cfg.TempGrace
+		}
+		if (now.Before(d.until) || !d.until.IsZero() && ms.edgeGate.openFor(now) < period) && len(d.temps)+len(d.subs)+len(d.parked) > 0 {
+			sizes[d] = d.bytesLocked()
+			total += sizes[d]
+		} else {
+			ended = append(ended, d)
+		}
+	}
+	if limit := 2*max(ms.cfg.Limits.Handover, ms.share(limits.HandoverMemory)) + ms.handover.imported.Load(); overrun && total > limit && !ms.handover.begun.Load() {
+		for _, d := range slices.SortedFunc(maps.Keys(sizes), func(a, b *detachedClient) int { return cmp.Compare(sizes[b], sizes[a]) }) {
+			if total > limit {
+				ended, total = append(ended, d), total-sizes[d]
+			}
+		}
+	}
+	temps := map[message.Destination]any{}
+	for _, d := range ended {
+		delete(ms.detached.clients, d.conn.Info().ID)
+		for dest := range d.temps {
+			temps[dest] = reg.temps[dest]
+			delete(reg.temps, dest)
+		}
+	}
+	more = len(ms.detached.clients) > 0
+	reg.mu.Unlock()
+	for _, d := range ended {
+		for _, s := range d.subs {
+			s.box.shard.inbox.post(event{kind: evFunc, call: func() { s.box.shard.forget(s.box, ReasonNotResumed) }})
+			s.end(queue.Seen)
+		}
+		for _, box := range d.parked {
+			reg.resources.release(&box.charge)
+			box.end(ReasonNotResumed)
+		}
+		d.conn.Cancel()
+	}
+	for dest, temp := range temps {
+		ms.releaseTemp(dest, temp, ReasonNotResumed)
+	}
+	return more
+}
+
+// bytesLocked returns the size of the client's pending messages, in memory and in the spill.
+func (d *detachedClient) bytesLocked() (n int64) {
+	add := func(box *mailbox) { n += box.stats.memory.Load() + box.stats.spilled.Load() }
+	for _, s := range d.subs {
+		add(s.box)
+	}
+	for _, box := range d.parked {
+		add(box)
+	}
+	for dest := range d.temps {
+		if box, ok := d.conn.master.registry.temps[dest].(*mailbox); ok {
+			add(box)
+		}
+	}
+	return n
+}

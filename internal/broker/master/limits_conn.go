@@ -1,0 +1,374 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// mayConsume returns an error if the connection has reached its consumer limit. As in ActiveMQ, an
+// advisory consumer counts toward the limit but is not refused.
+func (c *localConn) mayConsume(all []message.Destination, opening int) error {
+	c.mu.Lock()
+	n := len(c.mu.subs) + opening
+	c.mu.Unlock()
+	if maximum := c.Info().MaxConsumers; maximum > 0 && n >= maximum && !slices.ContainsFunc(all, broker.IsAdvisory) {
+		return broker.Errorf(broker.KindResourceLimit, "subscribe", "the connection has %d consumers, the connector allows %d (maximumConsumersAllowedPerConnection)", n, maximum)
+	}
+	return nil
+}
+
+func (c *localConn) MayProduce(to message.Destination) error {
+	c.mu.Lock()
+	n := len(c.producerSet.all)
+	c.mu.Unlock()
+	if maximum := c.Info().MaxProducers; maximum > 0 && n >= maximum && !broker.IsAdvisory(to) {
+		return broker.Errorf(broker.KindResourceLimit, "produce", "the connection has %d producers, the connector allows %d (maximumProducersAllowedPerConnection)", n, maximum)
+	}
+	rs := &c.master.registry.resources
+	if maximum := rs.quotas.ConnectionProducers; c.Info().MaxProducers == 0 && n >= maximum && c.Info().Via == "" {
+		return broker.Errorf(broker.KindResourceLimit, "produce", "the connection has %d producers, the default limit is %d (maximumProducersAllowedPerConnection)", n, maximum)
+	}
+	if err := rs.check("produce", producerCharge("", to)); err != nil {
+		return err
+	}
+	return c.MaySend(to)
+}
+
+func producerCharge(id string, to message.Destination) charge {
+	c := chargeFor(resProducer, "", limits.ProducerBytes, len(id)+len(to.Name), 0)
+	c.mayUseReserve = true
+	return c
+}
+
+// chargeConsumer counts a new consumer, or refuses it. selectors is the size of its compiled
+// selectors in bytes. The charge covers at least texts, which is the length of the request as the client has spelled it.
+func (c *localConn) chargeConsumer(spec *broker.Spec, all []message.Destination, virtual virtualTopics, selectors, texts int) (charge, error) {
+	const op = "subscribe"
+	rs := &c.master.registry.resources
+	object := limits.ConsumerBytes
+	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
+		object = limits.TopicConsumerBytes
+	}
+	want := chargeFor(resConsumer, c.account(resConsumer), object, len(spec.Destination.Name)+len(spec.ID)+len(spec.Via)+len(spec.Remotes)+len(spec.DurableName)+len(spec.Group), selectors)
+	want.bytes = max(want.bytes, int32(texts))
+	if c.relayed() || strings.ContainsAny(spec.Destination.Name, "*>") { // the other consumers of a direct connection share one string
+		want.bytes += int32(len(spec.Queues))
+	}
+	if want.user != "" {
+		c.master.countCreators()
+	}
+	if spec.IsDurable() && spec.Group == "" {
+		want.user = "" // the durable subscription is counted instead
+		if c.hasDurable(spec.DurableName) {
+			return rs.force(want), nil
+		}
+	}
+	if spec.Resumed {
+		return rs.takeReserved(c, want), nil
+	}
+	if c.continuesDetached(spec) {
+		return rs.force(want), nil
+	}
+	// The first advisory consumer of a connection is exempt from the limits, because each Java
+	// client subscribes to advisories and cannot connect if that is refused.
+	advisories := !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind != message.Topic || !broker.IsAdvisory(d) })
+	if advisories && want.weight == 1 && c.advised.CompareAndSwap(false, true) {
+		return charge{}, nil
+	}
+	c.mu.Lock()
+	n := len(c.mu.subs)
+	c.mu.Unlock()
+	// Bridges are exempt from the limit, because a bridge has one consumer for each destination
+	// that it forwards.
+	if maximum := max(rs.quotas.ConnectionConsumers, c.Info().MaxConsumers+1); n >= maximum && c.Info().Via == "" {
+		return charge{}, broker.Errorf(broker.KindResourceLimit, op, "the connection has %d consumers, the default limit is %d (maximumConsumersAllowedPerConnection)", n, maximum)
+	}
+	if !spec.IsDurable() && (len(all) > 1 || virtual.watches(all[0])) {
+		if err := rs.checkMatches(op); err != nil {
+			return charge{}, err
+		}
+	} else {
+		want.mayUseReserve = true
+	}
+	return rs.take(op, want)
+}
+
+func (c *localConn) hasDurable(name string) bool {
+	reg := &c.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	return reg.subs[subscriber{c.Info().ClientID, name}] != nil
+}
+
+// countMatch adds n to the broker's count of wildcard matches, if the source is a queue of a
+// subscription with several destinations.
+func (l *source) countMatch(n int64) {
+	if l.sub.pool != nil && !l.box.isTopicSubscriber() {
+		l.sub.conn.master.registry.resources.matches.Add(n * limits.TopicsPerMatch)
+	}
+}
+
+// chargeConnection counts a new connection, or refuses it. Operators and the cleanup of sessions can
+// connect even if the memory is used up.
+func (c *localConn) chargeConnection() (err error) {
+	if c.Info().AsOwner {
+		return nil
+	}
+	want := charge{user: c.account(resConnection), weight: 1, kind: resConnection}
+	switch {
+	case c.Info().Trusted:
+	case c.relayed():
+		want.bytes = limits.RelayedBytes
+	default:
+		want.bytes = limits.ConnectionBytes
+	}
+	c.charge, err = c.master.registry.resources.take("connect", want)
+	return err
+}
+
+// SubscriptionNote begins the name of a note that records one subscription of a stored session.
+// Such a subscription takes memory while its client is offline, even if it stores no messages.
+const SubscriptionNote = "about "
+
+// The memory that each note and each owner of notes takes in the index of notes, in bytes,
+// excluding the name.
+const (
+	noteOverhead  = 100
+	ownerOverhead = 320
+)
+
+// countNote counts a note that was added (n is 1) or removed (n is -1).
+func (rs *resources) countNote(name string, n int64) {
+	rs.sessionBytes.Add(n * int64(noteOverhead+len(name)))
+	if strings.HasPrefix(name, SubscriptionNote) {
+		rs.subscriptionNotes.Add(n)
+	}
+}
+
+// countOwner counts an owner that got its first note (n is 1) or lost its last note (n is -1).
+func (rs *resources) countOwner(owner string, n int64) {
+	rs.sessionBytes.Add(n * int64(ownerOverhead+len(owner)))
+}
+
+func (rs *resources) checkSessionBytes(op string, adding int) error {
+	if maximum := rs.quotas.SessionBytes; rs.sessionBytes.Load()+int64(adding) >= int64(maximum) {
+		return broker.Errorf(broker.KindResourceLimit, op, "stored sessions have reached the limit of %d bytes, which grows with broker.memory", maximum)
+	}
+	return nil
+}
+
+// checkExchange returns an error if a persistent session with the given number of notes must not
+// begin another QoS 2 exchange. A session with fewer than limits.SessionRecords notes can always
+// publish, even if other sessions have used up the memory limit for sessions.
+func (rs *resources) checkExchange(notes int) error {
+	if notes < limits.SessionRecords {
+		return nil
+	}
+	return rs.checkSessionBytes("send", 0)
+}
+
+func (c *localConn) MayStoreSession() error {
+	const op = "store session"
+	rs := &c.master.registry.resources
+	return cmp.Or(rs.checkSessionBytes(op, 0), rs.checkMemory(op, ownerOverhead+noteOverhead))
+}
+
+func (c *localConn) MayStoreSubscription() error {
+	return c.master.registry.resources.checkSubscriptionNotes(0)
+}
+
+func (rs *resources) checkSubscriptionNotes(adding int) error {
+	if maximum := rs.quotas.Durables; rs.subscriptionNotes.Load()+int64(adding) >= int64(maximum) {
+		return broker.Errorf(broker.KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", maximum)
+	}
+	return nil
+}
+
+func (c *localConn) ReserveSubscriptions(count func() int) (release func(), err error) {
+	user := c.account(resConsumer)
+	if user == "" {
+		return func() {}, nil
+	}
+	c.master.countCreators()
+	n, one, rs := count(), charge{user: user, kind: resConsumer}, &c.master.registry.resources
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	u := rs.limit[resConsumer].user
+	if maximum := u.Of(user); n > 0 && maximum > 0 && u.used[user]+n > maximum && u.consumers[user] > 0 {
+		return nil, broker.Errorf(broker.KindResourceLimit, "resume session", "user %.*s has %d %s, the session has %d more, and the limit is %d (usage.%s)",
+			broker.MaxLoggedName, user, u.used[user], u.noun, n, maximum, u.key)
+	}
+	rs.addLocked(one, n)
+	rs.reserved[c] = n
+	return func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		rs.addLocked(one, -rs.reserved[c])
+		delete(rs.reserved, c)
+	}, nil
+}
+
+// takeReserved counts a resumed consumer in place of one that the connection has reserved.
+func (rs *resources) takeReserved(c *localConn, want charge) charge {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if want.user != "" && rs.reserved[c] > 0 {
+		rs.reserved[c]--
+		rs.addLocked(charge{user: want.user, kind: resConsumer}, -1)
+	}
+	rs.addLocked(want, 1)
+	return want
+}
+
+// creatorKey is the record in queueState that names the user who created a queue or a durable subscription.
+// It is written only while a limit per user applies.
+const creatorKey = "creator"
+
+// A creator identifies the client that causes a destination to be created. The zero value stands
+// for the configuration, an operator, or the broker when it moves a message that it has already
+// accepted. The limits do not apply to the zero value.
+type creator struct {
+	limited  bool
+	user     string // see localConn.account
+	resumes  bool   // a subscription is restored, so that not even MaxDestinations applies
+	outsider bool   // an operator, a job or an application of another protocol, which must not disturb an MQTT session
+}
+
+// creator returns the creator of the destinations that the connection uses. c may be nil.
+// The scheduler's connection delivers and moves messages that are already stored.
+func (c *localConn) creator() creator {
+	if c == nil || c == c.master.scheduler.c {
+		return creator{outsider: c != nil}
+	}
+	return creator{limited: true, user: c.account(resDestination), outsider: !c.usesSessions() && c.Info().Via == "" && !c.isPermittedMigration()}
+}
+
+// creator returns the creator of the destinations that the subscription names.
+func (s *subscription) creator() creator {
+	by := s.conn.creator()
+	by.limited, by.resumes = by.limited && !s.spec.Resumed, s.spec.Resumed
+	return by
+}
+
+// deadLetterCreator returns the creator of a dead letter queue. Once half of the destinations exist, an individual
+// one counts toward the user who has created its source. That user could otherwise replace sources until no destination is left.
+func (ms *master) deadLetterCreator(letter *message.Message) creator {
+	rs := &ms.registry.resources
+	if !rs.halfOfDestinations() || letter.Destination == ms.policy(letter.Original).DeadLetter.shared() {
+		return creator{}
+	}
+	ms.countCreators()
+	box, t := ms.find(letter.Original)
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	switch {
+	case box != nil:
+		return creator{user: box.charge.user}
+	case t != nil:
+		return creator{user: t.charge.user}
+	}
+	return creator{}
+}
+
+// createScheduled creates the destinations of a message when the message is scheduled, and refuses
+// the message if that exceeds a limit. The limits must be enforced now, because they do not apply
+// later, when the message is due.
+func (c *localConn) createScheduled(ctx context.Context, m *message.Message) error {
+	if !c.creator().limited {
+		return nil
+	}
+	list, err := m.Destination.Split()
+	if err != nil {
+		return &broker.Error{Kind: broker.KindInvalidDestination, Op: "send", Err: err}
+	}
+	for _, d := range list {
+		if d.Kind != message.Queue && d.Kind != message.Topic {
+			continue
+		}
+		if c.isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips checkSessionQueue, but the due message does not
+			continue
+		}
+		// The scheduler handles other errors when the message is due.
+		if _, err := c.master.routeFor(ctx, "send", d, m, c); broker.KindOf(err) == broker.KindResourceLimit || broker.KindOf(err) == broker.KindInUse || broker.EndsConnection(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// chargeDestination counts a new destination, or refuses it. The registry's write lock is held.
+func (ms *master) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
+	rs := &ms.registry.resources
+	want := destinationCharge(by.user, d)
+	if op == createDLQOp {
+		by.limited = false
+	} else if d.Kind == message.Topic && broker.IsAdvisory(d) { // any reader may create it, so only its memory and matches count
+		fixed := slices.Contains(advisorySubjects[:], strings.TrimPrefix(d.Name, broker.AdvisoryPrefix)) // Java clients cannot connect without these
+		want.user, want.weight, by.limited = "", 0, by.limited && !fixed
+	}
+	if !by.limited {
+		return rs.force(want), nil
+	}
+	take := func() (charge, error) {
+		if err := rs.checkMatches(op); err != nil && ms.registry.watched(d) {
+			return charge{}, err
+		}
+		return rs.take(op, want)
+	}
+	c, err := take()
+	if err != nil && ms.evictIdleTopics() {
+		return take()
+	}
+	return c, err
+}
+
+// watched reports whether a subscription with wildcards would receive from a destination. The lock is held.
+func (d *registry) watched(to message.Destination) bool {
+	for s := range d.watchers.candidates(to.Name) {
+		if s.watching(to) {
+			return true
+		}
+	}
+	return false
+}
+
+func durableCharge(user string, sub *store.Subscription, sel *selector.Selector) charge {
+	return chargeFor(resDurable, user, limits.DurableBytes, len(sub.Client)+len(sub.Name)+len(sub.Topic), sel.Size())
+}
+
+// recordCreator stores the name of the user who created a queue or a durable subscription, so that
+// later masters can count it toward that user's limit.
+func (ms *master) recordCreator(id store.QueueID, user string) {
+	if user != "" {
+		ms.retained.state.set(id, creatorKey, url.QueryEscape(user))
+	}
+}
+
+// countCreators adds the stored queues and durable subscriptions to the counts of their users. The first
+// call does the work, and other calls wait for it. No lock may be held.
+func (ms *master) countCreators() {
+	reg := &ms.registry
+	if reg.resources.limit[resDestination].user == nil && reg.resources.limit[resDurable].user == nil {
+		return
+	}
+	reg.creators.Do(func() {
+		if !ms.retained.state.awaitLoaded() {
+			return
+		}
+		for _, box := range reg.boxes() {
+			if user, err := url.QueryUnescape(ms.retained.state.get(box.id, creatorKey)); err == nil && user != "" {
+				reg.resources.assign(&box.charge, user)
+			}
+		}
+	})
+}

@@ -1,0 +1,286 @@
+package master
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+)
+
+// A route lists the targets of the messages that are sent to one destination. It is cached until
+// the registry's generation changes.
+type route struct {
+	generation uint64
+	rules      *ruleSet // read once, so that a route never mixes the rules from before and after a reload
+	legs       []leg
+	passed     []leg                         // the legs to destinations that only forward
+	toTopics   []leg                         // the legs that end at a topic
+	indirect   map[message.Destination][]leg // the legs that pass a mirror or several rules, by their ends
+	persistent bool                          // the Interceptor of a destination makes messages persistent
+
+	built     bool // the following fields are set
+	targets   []target
+	topics    []topicTarget
+	postponed []leg      // the legs without a target, because no message has needed their destinations
+	plain     []*mailbox // the mailboxes of targets, if no target has a condition
+}
+
+// A target is a mailbox that receives the messages that satisfy condition.
+type target struct {
+	box       *mailbox
+	condition condition // nil: all messages
+	own       condition // condition without the legs that pass a mirror
+}
+
+// newTarget returns the target of a leg for the messages that satisfy c.
+func newTarget(box *mailbox, l *leg, c condition) target {
+	if l.mirrored {
+		return target{box, c, never}
+	}
+	return target{box, c, c}
+}
+
+func never(*message.Message, *localConn) bool { return false }
+
+// A topicTarget is a topic whose non-durable subscribers receive the messages that satisfy
+// condition.
+type topicTarget struct {
+	topic     *topic
+	condition condition
+	mirrored  bool // only mirrors lead to the topic
+}
+
+// A condition reports whether a message goes to a target.
+type condition func(m *message.Message, from *localConn) bool
+
+// both returns the conjunction of two conditions. Either may be nil.
+func both(a, b condition) condition {
+	if a == nil {
+		return b
+	}
+	if b == nil {
+		return a
+	}
+	return func(m *message.Message, from *localConn) bool { return a(m, from) && b(m, from) }
+}
+
+// either returns the disjunction of two conditions. A nil condition is always true, so the result
+// is nil if a or b is nil.
+func either(a, b condition) condition {
+	if a == nil || b == nil {
+		return nil
+	}
+	return func(m *message.Message, from *localConn) bool { return a(m, from) || b(m, from) }
+}
+
+func selectorCondition(sel *selector.Selector) condition {
+	if sel == nil {
+		return nil
+	}
+	return func(m *message.Message, _ *localConn) bool { return selects(sel, m) }
+}
+
+// route sets the target mailboxes and topics of s. It creates missing queues, and may block to do
+// so.
+func (ms *master) route(ctx context.Context, op string, s *outgoing, from *localConn) error {
+	if s.msg = withoutReached(s.msg); s.only != nil {
+		return s.routeToOnly(op)
+	}
+	s.epoch = ms.registry.epoch.Load()
+	rt, err := ms.routeFor(ctx, op, s.msg.Destination, s.msg, from)
+	if err != nil {
+		return err
+	}
+	if rt.persistent && !s.msg.Persistent {
+		m := *s.msg
+		m.Persistent, s.msg = true, &m
+		if len(rt.postponed) > 0 { // a filter may select the new delivery mode
+			return ms.route(ctx, op, s, from)
+		}
+	}
+	if s.boxes = rt.plain; rt.plain == nil {
+		for _, l := range rt.targets {
+			if l.condition == nil || l.condition(s.msg, from) {
+				s.boxes = append(s.boxes, l.box)
+			}
+		}
+	}
+	s.topics = rt.topics
+	if slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.condition != nil && !t.condition(s.msg, from) }) {
+		s.topics = nil
+		for _, t := range rt.topics {
+			if t.condition == nil || t.condition(s.msg, from) {
+				s.topics = append(s.topics, t)
+			}
+		}
+	}
+	if s.moved || s.copied {
+		s.dropLoneMirrors(rt, from)
+	}
+	s.stored = 0
+	if s.msg.Persistent || s.forceStore {
+		s.order()
+	}
+	if s.msg.Persistent && s.stored < len(s.boxes)+len(s.topics) && !ReviewOf(ctx).DryRun {
+		if err := ms.exposeRecipients(ctx, op, s); err != nil {
+			return err
+		}
+	}
+	if s.retain {
+		if err := s.addRetainedTarget(ctx, op, ms); err != nil {
+			return err
+		}
+	}
+	return s.recordTopics(op)
+}
+
+// recipients returns the mailboxes that receive m, without the mirrors. A mirror's subscriber only observes a queue, so
+// its copy must not hide that a dead letter or an operator's message has no recipient.
+func (rt *route) recipients(m *message.Message, from *localConn) (boxes []*mailbox) {
+	for _, l := range rt.targets {
+		if l.own == nil || l.own(m, from) {
+			boxes = append(boxes, l.box)
+		}
+	}
+	return boxes
+}
+
+// reachesTopic reports whether the rules lead m to a topic that is no mirror.
+func (ms *master) reachesTopic(m *message.Message) bool {
+	rt, err := ms.plannedRoute(m.Destination)
+	return err == nil && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTopic() && !l.mirrored && l.takes(m) })
+}
+
+// dropLoneMirrors removes the mirrors from the targets of a move or a copy that has no other suitable target. The caller
+// then refuses the message.
+func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
+	s.recipients = rt.recipients(s.msg, from)
+	switch own := s.recipients; {
+	case s.retain: // the retained copy is a recipient
+	case s.moved && (len(own) == 0 || noneKeeps(own, s.msg)):
+		s.boxes = own
+	case len(own) == 0 && !slices.ContainsFunc(s.topics, func(t topicTarget) bool { return !t.mirrored }):
+		s.boxes, s.topics = nil, nil
+	}
+}
+
+// routeToOnly routes a message that goes to the mailbox s.only and nowhere else.
+func (s *outgoing) routeToOnly(op string) error {
+	if s.only.removed.Load() {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", s.only.dest)
+	}
+	if s.only.durable != nil {
+		s.msg = withReached(s.msg, s.only.importedTopics(s.msg, s.unrecorded)...)
+	}
+	s.only.baseLane()
+	s.boxes, s.topics, s.stored = []*mailbox{s.only}, nil, 0
+	if s.msg.Persistent || s.forceStore {
+		s.stored = 1
+	}
+	return nil
+}
+
+// order moves the stored mailboxes before those that are only in memory, and sets s.stored.
+func (s *outgoing) order() {
+	inStore := func(b *mailbox) bool { return b.id != 0 }
+	if i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.id == 0 }); i < 0 || !slices.ContainsFunc(s.boxes[i:], inStore) {
+		s.stored = max(i, 0)
+		if i < 0 {
+			s.stored = len(s.boxes)
+		}
+		return
+	}
+	all := s.boxes
+	s.boxes = nil
+	for _, b := range all {
+		if inStore(b) {
+			s.boxes = append(s.boxes, b)
+		}
+	}
+	s.stored = len(s.boxes)
+	for _, b := range all {
+		if !inStore(b) {
+			s.boxes = append(s.boxes, b)
+		}
+	}
+}
+
+// neededBy reports whether m arrives at the destination of l. If m is nil, it reports whether every message does.
+func (l *leg) neededBy(m *message.Message, from *localConn) bool {
+	return l.arrives == nil || m != nil && l.arrives(m, from)
+}
+
+// lacksTargetFor reports whether m needs a postponed leg.
+func (rt *route) lacksTargetFor(m *message.Message, from *localConn) bool {
+	return slices.ContainsFunc(rt.postponed, func(l leg) bool { return l.neededBy(m, from) })
+}
+
+// routeFor returns a route of d that is complete for m, and rebuilds it if the cached route is not.
+func (ms *master) routeFor(ctx context.Context, op string, d message.Destination, m *message.Message, from *localConn) (*route, error) {
+	reg := &ms.registry
+	if rt := reg.cachedRoute(d); rt != nil && rt.built && !rt.lacksTargetFor(m, from) {
+		return rt, nil
+	}
+	rt, err := ms.buildRoute(ctx, op, d, from, func(l leg) bool { return l.neededBy(m, from) })
+	if err != nil || ReviewOf(ctx).DryRun {
+		return rt, err
+	}
+	rt.built = true
+	for _, l := range rt.targets {
+		l.box.baseLane()
+	}
+	if !slices.ContainsFunc(rt.targets, func(l target) bool { return l.condition != nil }) {
+		rt.plain = make([]*mailbox, len(rt.targets))
+		for i, l := range rt.targets {
+			rt.plain[i] = l.box
+		}
+	}
+	reg.cacheRoute(d, rt)
+	return rt, nil
+}
+
+// cachedRoute returns the route of a destination, or nil if the cache has no current one.
+func (d *registry) cachedRoute(to message.Destination) *route {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if rt := d.routes[to]; rt != nil && rt.generation == d.generation.Load() {
+		return rt
+	}
+	return nil
+}
+
+// maxRoutes limits the total weight of the cached routes. The limit is needed because a client can
+// combine a few queues into any number of comma-separated names, each with its own route.
+const maxRoutes = 50000
+
+// weight returns the size of a route in the cache: one for the route, one for each target, and one
+// for each 64 bytes of the destination name. The targets count for at most a quarter of the cache, so
+// that a wide fan-out and the other routes do not keep evicting each other.
+func (rt *route) weight(to message.Destination) int {
+	return 1 + min(max(len(rt.legs)+len(rt.passed), len(rt.targets)+len(rt.topics)), maxRoutes/4) + len(to.Name)/64
+}
+
+// cacheRoute adds a route to the cache. The cache is cleared when the first route of a new
+// generation is added, and when it is full.
+func (d *registry) cacheRoute(to message.Destination, rt *route) {
+	if slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTemp() }) {
+		return // deleting a temporary destination does not change the generation
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if rt.generation < d.routesGeneration {
+		return
+	}
+	n := rt.weight(to)
+	if rt.generation > d.routesGeneration || d.routesWeight+n > maxRoutes {
+		d.routesGeneration, d.routesWeight = rt.generation, 0
+		clear(d.routes)
+	}
+	if old := d.routes[to]; old != nil {
+		n -= old.weight(to)
+	}
+	d.routesWeight += n
+	d.routes[to] = rt
+}

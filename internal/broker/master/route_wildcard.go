@@ -1,0 +1,335 @@
+package master
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/security/access"
+)
+
+// As in ActiveMQ, the name of a queue or topic may contain wildcards. A send to such a name goes to
+// that one destination, which covers all the names that it matches; see package wildcard. It has
+// their consumers, rules, mirrors and restrictions, and the sender needs the permission for them all.
+
+func reaches(patterns, name string) bool { return wildcard.Reaches(patterns, name) }
+
+func hasWildcard(name string) bool { return wildcard.IsPattern(name) }
+
+// standsForOthers reports whether the messages in d reach the consumers of other names. The wildcards
+// of an advisory topic only describe its subject, and those of a consumer queue only select topics.
+func (all virtualTopics) standsForOthers(d message.Destination) bool {
+	return hasWildcard(d.Name) && !broker.IsAdvisory(d) && !all.feed(d)
+}
+
+// inherited returns the policy entries of the other names that d covers.
+func (rs *ruleSet) inherited(d message.Destination) (all []*Entry) {
+	if !rs.virtualTopics().standsForOthers(d) {
+		return nil
+	}
+	own := rs.Policies.entry(d)
+	for i := range rs.Policies.Entries {
+		if e := &rs.Policies.Entries[i]; e != own && (e.Kind == 0 || e.Kind == d.Kind) && reachesPart(e.Pattern, d.Name) {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// reachesPart reports whether patterns match some of the names that a name covers, but not all.
+func reachesPart(patterns, name string) bool {
+	return reaches(patterns, name) && !wildcard.Includes(patterns, name)
+}
+
+// limitTo lowers the queue limits of p to those of other. The limit of another queue drops no message.
+func (p *Policy) limitTo(other *Policy) {
+	lower := func(own *int64, limit int64) {
+		if limit > 0 && (*own == 0 || limit < *own) {
+			*own, p.Overflow, p.ProducerFlowControl = limit, OverflowReject, other.ProducerFlowControl
+		}
+	}
+	lower(&p.QueueMessages, other.QueueMessages)
+	lower(&p.QueueBytes, other.QueueBytes)
+}
+
+// confines reports whether the wildcards of a name must not widen the names that the broker derives
+// from it. They do so in ActiveMQ, but nobody's permission is checked for a derived name.
+func (ms *master) confines(name string) bool { return ms.cfg.Access != nil && hasWildcard(name) }
+
+// confined makes the name of a dead letter destination literal, if its wildcards would lead to the
+// subscribers or rules of other destinations. Consumers of a queue are checked by mayReadMatch.
+func (ms *master) confined(d message.Destination) message.Destination {
+	v := &ms.rules().Virtual
+	diverts := func(c Composite) bool { return c.Destination.Kind == d.Kind && reachesPart(c.Destination.Name, d.Name) }
+	if ms.confines(d.Name) && (d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts)) {
+		d.Name = wildcard.Literal(d.Name)
+	}
+	return d
+}
+
+// mirrorOf returns the topic that covers the mirrors of the queues that l leads to. It reports
+// false if there is no such name: an affix would disable a wildcard, or ">" would disable the postfix.
+func (rs *ruleSet) mirrorOf(m *Mirror, l *leg) (_ message.Destination, ok bool) {
+	queue := l.to
+	if !rs.virtualTopics().standsForOthers(queue) {
+		if l.matched != "" {
+			queue.Name = wildcard.Intersect(queue.Name, l.matched)
+		}
+		queue.Name = wildcard.Literal(queue.Name)
+		return m.topic(queue), true
+	}
+	topic := m.topic(queue)
+	narrower := wildcard.Literal(topic.Name) != m.Prefix+wildcard.Literal(queue.Name)+m.Postfix
+	wider := m.Postfix != "" && wildcard.Extent(topic.Name) != topic.Name
+	return topic, !narrower && !(wider && rs.master.confines(queue.Name))
+}
+
+// afterTail returns what follows the last ">" of a name, such as the suffix of a dead letter queue.
+func afterTail(name string) string {
+	if i := strings.LastIndexByte(name, '>'); (i == 0 || i > 0 && name[i-1] == '.') && strings.HasPrefix(name[i+1:], ".") {
+		return name[i+1:]
+	}
+	return ""
+}
+
+// overlappingSubscribers returns the non-durable subscribers of a topic whose name has wildcards,
+// or nil if there are none. The registry's lock is held.
+func (t *topic) overlappingSubscribers() *subscriberSet {
+	reg := &t.master.registry
+	all := t.listeners()
+	for name := range reg.topicNames.matching(wildcard.Extent(t.dest.Name)) {
+		if other := reg.topics[name]; !broker.IsAdvisory(other.dest) && !hasWildcard(name) {
+			all = append(all, other.listeners()...)
+		}
+	}
+	set, seen := new(subscriberSet), map[*source]bool{}
+	for _, l := range all {
+		if !seen[l] {
+			seen[l] = true
+			set.add(l)
+		}
+	}
+	if set.n == 0 {
+		return nil
+	}
+	return set
+}
+
+// overlappingDurables is durablesOf for a name with wildcards. The lock is held.
+func (d *registry) overlappingDurables(topic string) (all []*mailbox) {
+	for _, box := range d.subs {
+		if box.subscribesTo(topic) {
+			all = append(all, box)
+		}
+	}
+	slices.SortFunc(all, func(a, b *mailbox) int { return strings.Compare(a.name, b.name) })
+	return all
+}
+
+// sees reports whether a subscription to p consumes from the destination d.
+func (s *subscription) sees(p, d message.Destination) bool {
+	return s.matchesUnder(s.conn.virtualTopics(), p, d) && s.conn.mayReadMatch(d) == nil
+}
+
+// matchesUnder is like sees, for the given virtual topics and without the permission check.
+func (s *subscription) matchesUnder(virtual virtualTopics, p, d message.Destination) bool {
+	switch {
+	case p.Kind != d.Kind || !reaches(p.Name, d.Name) || broker.IsMigrationQueue(d):
+		return false
+	case d.Kind == message.Queue && !wildcard.Permits(s.spec.Queues, d.Name):
+		return false
+	case (broker.IsAdvisory(p) || broker.IsAdvisory(d)) && !Match(p.Name, d.Name):
+		return false // the wildcards in the name of an advisory topic only describe its subject
+	case d.Kind == message.Queue && afterTail(d.Name) != "" && !Match(p.Name, d.Name):
+		return false // the dead letters in A.>.DLQ must not return to the consumers of A.B
+	case p != d && hasWildcard(d.Name) && virtual.feed(d):
+		return false // the copies in the wildcard queue of a virtual topic belong to the consumers of that name
+	}
+	return true
+}
+
+// mayReadMatch checks the permission for a destination that a subscription matches. A queue with
+// wildcards can hold the copies from many topics, so it needs the permission for its whole name.
+func (c *localConn) mayReadMatch(d message.Destination) error {
+	if d.Kind == message.Queue && hasWildcard(d.Name) {
+		return c.mayAll(access.Read, d)
+	}
+	return c.may(access.Read, d)
+}
+
+// wildcardQueues returns the existing queues with wildcards in their names that a consumer of the
+// single queue d also consumes from.
+func (s *subscription) wildcardQueues(d message.Destination) (all []*mailbox) {
+	reg := &s.conn.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if !s.borrows(s.conn.virtualTopics(), d) {
+		return nil
+	}
+	for name := range reg.queueNames.overlapping(d.Name) {
+		if box := reg.queues[name]; name != d.Name && s.sees(d, box.dest) {
+			all = append(all, box)
+		}
+	}
+	return all
+}
+
+// borrows reports whether wildcardQueues applies to d. Browsers, migrations and the consumers of virtual
+// topics need the messages of exactly one queue.
+func (s *subscription) borrows(virtual virtualTopics, d message.Destination) bool {
+	return d.Kind == message.Queue && !hasWildcard(d.Name) && !virtual.feed(d) && !s.conn.isTool() && !s.spec.Browser
+}
+
+// isApplication reports whether the consumer belongs neither to a bridge nor to the broker's own tools.
+func (s *subscription) isApplication() bool { return !s.ofBridge() && !s.conn.isTool() }
+
+func (s *subscription) ofBridge() bool { return s.spec.Via != "" || s.conn.Info().Via != "" }
+
+// isTool reports whether the connection belongs to the broker itself, a migration or an import.
+func (c *localConn) isTool() bool { return c.Info().Protocol == internalProtocol || c.migrates() }
+
+func (c *localConn) migrates() bool {
+	return strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix)
+}
+
+// isPermittedMigration guards a migration's precedence over other consumers, because any client can choose its connection id.
+func (c *localConn) isPermittedMigration() bool { return c.migrates() && c.mayMigrate() == nil }
+
+// virtualTopics returns the virtual topics that decide which names are patterns for the connection's
+// consumers. A migration moves one queue at a time, so every name is that of a consumer queue.
+func (c *localConn) virtualTopics() virtualTopics {
+	if c.migrates() {
+		return virtualTopics{{Name: ">"}}
+	}
+	return c.master.rules().virtualTopics()
+}
+
+// feed reports whether d can be the consumer queue of a virtual topic.
+func (all virtualTopics) feed(d message.Destination) bool {
+	return d.Kind == message.Queue && slices.ContainsFunc(all, func(v VirtualTopic) bool { return v.feeds(d.Name) })
+}
+
+// createWildcardQueue creates the consumer queue for a pattern such as Consumer.*.VirtualTopic.A. A
+// user who may not have that queue still consumes from the other matching queues.
+func (s *subscription) createWildcardQueue(d message.Destination) error {
+	if !s.conn.virtualTopics().feed(d) || !s.isApplication() {
+		return nil
+	}
+	if err := cmp.Or(s.conn.mayAll(access.Read, d), s.conn.mayCreate(d)); err != nil {
+		if ms := s.conn.master; !s.deniedQueue.Swap(true) && ms.host.ShouldLog("wildcard queue") {
+			ms.cfg.Logger.Warn("A wildcard consumer gets no copies of its own from a virtual topic", "queue", broker.Clip(d.Name), "user", s.conn.Info().User, "error", err)
+		}
+		return nil
+	}
+	_, err := s.queue(d)
+	return err
+}
+
+// createDeniedQueues repeats createWildcardQueue after a change of the permissions.
+func (ms *master) createDeniedQueues() {
+	for _, c := range ms.connections() {
+		for _, s := range c.subscriptions() {
+			if !s.deniedQueue.Load() {
+				continue
+			}
+			all, _ := s.spec.Destination.Split() // Subscribe has checked the list
+			for _, d := range all {
+				if err := s.createWildcardQueue(d); err != nil {
+					ms.logFailure(err, "Cannot create the queue of a wildcard consumer", "queue", broker.Clip(d.Name))
+				}
+			}
+		}
+	}
+}
+
+// pinNames makes reloads preserve the meaning of the queue names in all until the subscription ends; see
+// checkConsumers. It reports false if a reload has already replaced rules.
+func (s *subscription) pinNames(all []message.Destination, rules *ruleSet) bool {
+	if s.conn.migrates() || !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind == message.Queue }) {
+		return true
+	}
+	reg := &s.conn.master.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if s.pinned = s.conn.master.rules() == rules; s.pinned {
+		reg.pinned[s] = struct{}{}
+	}
+	return s.pinned
+}
+
+func (s *subscription) unpinNames() {
+	if reg := &s.conn.master.registry; s.pinned {
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		delete(reg.pinned, s)
+	}
+}
+
+// checkConsumers returns an error of KindInUse if a connected consumer would differ from one that
+// subscribes under next. The registry's lock is held.
+func (ms *master) checkConsumers(next virtualTopics) error {
+	const most = 10
+	old := ms.rules().virtualTopics()
+	if slices.EqualFunc(old, next, func(a, b VirtualTopic) bool {
+		return a.Name == b.Name && a.Prefix == b.Prefix && a.Postfix == b.Postfix
+	}) {
+		return nil
+	}
+	var names []string
+	for s := range ms.registry.pinned {
+		all, _ := s.spec.Destination.Split() // Subscribe has checked the list
+		for _, d := range all {
+			if d.Kind == message.Queue && s.changesMeaning(d, old, next) {
+				names = append(names, fmt.Sprintf("client %.200q on queue %.200q", s.conn.name(), d.Name))
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > most {
+		names = append(names[:most], fmt.Sprintf("and %d more", len(names)-most))
+	}
+	return broker.Errorf(broker.KindInUse, "", "the virtual topics would change what connected consumers read; to reload, first close these consumers, or remove their network connectors: %s", strings.Join(names, ", "))
+}
+
+// changesMeaning reports whether a subscription to the queue name d would create or read other queues under
+// next, or need further permissions. It ignores the user's current permissions, which the same reload can
+// change. The registry's lock is held.
+func (s *subscription) changesMeaning(d message.Destination, old, next virtualTopics) bool {
+	ms, watches := s.conn.master, old.watches(d)
+	createsQueue := watches && !old.feed(d) && next.feed(d) && s.isApplication() && !s.spec.Browser
+	gainsAlias := func(queue string) bool {
+		return s.conn.authEnabled() && slices.ContainsFunc(ms.queueAliases(next, queue), func(alias string) bool {
+			return !slices.Contains(ms.queueAliases(old, queue), alias)
+		})
+	}
+	if watches != next.watches(d) || createsQueue || gainsAlias(d.Name) {
+		return true
+	}
+	differs := func(queue string) bool {
+		if queue == d.Name || !hasWildcard(queue) && !ms.unconverted(queue) {
+			return false
+		}
+		reads := func(virtual virtualTopics) bool {
+			return (watches || s.borrows(virtual, d)) && s.matchesUnder(virtual, d, message.Destination{Kind: message.Queue, Name: queue})
+		}
+		return reads(old) != reads(next) || reads(next) && gainsAlias(queue)
+	}
+	for queue := range ms.registry.queueNames.overlapping(d.Name) {
+		if differs(queue) {
+			return true
+		}
+	}
+	for queue := range ms.registry.collecting {
+		if differs(queue) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,187 @@
+package master
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// withInflateLimit returns a copy of a compressed message that records how large its inflated body may be.
+func (ms *master) withInflateLimit(m *message.Message) *message.Message {
+	w := *m.Wire
+	w.InflateLimit = ms.cfg.Limits.InflatedSize
+	return withWire(m, w)
+}
+
+// stamp returns a copy of m with the configured delivery mode, and with its times corrected as by
+// ActiveMQ's timeStampingBrokerPlugin. A message without a timestamp is not corrected, because its
+// sender disabled timestamps. Neither is a dead letter, or a message from another broker unless
+// Stamp.Network is set. A dead letter that an application sends to an ordinary destination is a new message.
+func (ms *master) stamp(m *message.Message, from *localConn) *message.Message {
+	dead := isDeadLetter(m) && (from.isTool() || !local(m, from) || ms.isDLQ(m.Destination))
+	c := *m
+	switch ms.cfg.Force {
+	case AlwaysPersistent:
+		c.Persistent = true
+	case NeverPersistent:
+		c.Persistent = false
+	}
+	apply := func(s Stamp) {
+		if s.On && m.Timestamp > 0 && !dead && (s.Network || local(m, nil)) {
+			s.times(&c, ms.now())
+		}
+	}
+	apply(ms.cfg.Stamp)
+	for _, s := range ms.rules().stampsFor(m.Destination) {
+		apply(s)
+	}
+	if _, ofMQTT := m.Property(session.ExpiryOf); ofMQTT && c.Expiration-c.Timestamp < m.Expiration-m.Timestamp { // only the sender's own expiry discards it
+		return c.Without(session.ExpiryOf).Without(message.DiscardOnExpiry)
+	}
+	return &c
+}
+
+// times sets the timestamp to now, and moves the expiration accordingly.
+func (s *Stamp) times(m *message.Message, now int64) {
+	life := s.ZeroTTL.Milliseconds()
+	if m.Expiration > 0 {
+		life = m.Expiration - m.Timestamp
+	}
+	if longest := s.MaxTTL.Milliseconds(); longest > 0 && life > longest {
+		life = longest
+	}
+	expires := addMillis(now, life)
+	if s.FutureOnly && expires <= m.Expiration {
+		return
+	}
+	if life > 0 {
+		m.Expiration = expires
+	}
+	m.Timestamp = now
+}
+
+// addMillis adds a duration to a time since 1970. A sender may use the highest time for a message that
+// must never expire, so the sum saturates.
+func addMillis(at, d int64) int64 { return at + min(d, math.MaxInt64-at) }
+
+// An Interceptor changes the messages for the destinations of an Entry, as ActiveMQ's
+// headerMessageInterceptorStrategy does. The zero value changes nothing.
+type Interceptor struct {
+	// ForcePersistent makes a message persistent if its route includes one of the destinations.
+	ForcePersistent bool
+	// Stamps apply, in order, to the messages that are sent directly to one of the destinations.
+	Stamps []Stamp
+}
+
+// interceptor returns the Interceptor of a destination.
+func (rs *ruleSet) interceptor(d message.Destination) (x Interceptor) {
+	if e := rs.Policies.entry(d); e != nil {
+		x = e.Interceptor
+	}
+	for _, e := range rs.inherited(d) {
+		x.ForcePersistent = x.ForcePersistent || e.Interceptor.ForcePersistent
+		x.Stamps = append(slices.Clip(x.Stamps), e.Interceptor.Stamps...)
+	}
+	return x
+}
+
+// stampsFor returns the Stamps for a message to d. The copies for a list share their times, so a list has only
+// the Stamps that all its parts have.
+func (rs *ruleSet) stampsFor(d message.Destination) []Stamp {
+	if !d.Composite() {
+		return rs.interceptor(d).Stamps
+	}
+	parts, err := d.Split()
+	if err != nil {
+		return nil // the router reports the error
+	}
+	return slices.DeleteFunc(slices.Clone(rs.interceptor(parts[0]).Stamps), func(s Stamp) bool {
+		return slices.ContainsFunc(parts[1:], func(part message.Destination) bool { return !slices.Contains(rs.interceptor(part).Stamps, s) })
+	})
+}
+
+// stamps reports whether any entry changes the times of messages.
+func (ps *Policies) stamps() bool {
+	return ps.Default != nil && len(ps.Default.Interceptor.Stamps) > 0 ||
+		slices.ContainsFunc(ps.Entries, func(e Entry) bool { return len(e.Interceptor.Stamps) > 0 })
+}
+
+// forcesPersistent reports whether messages for d become persistent.
+func (rs *ruleSet) forcesPersistent(d message.Destination) bool {
+	return !d.Kind.IsTemp() && !broker.IsAdvisory(d) && rs.interceptor(d).ForcePersistent
+}
+
+// identities generates the identities of messages that the broker enqueues again; see asCopy. An
+// identity has the form of an ActiveMQ message id, with one producer id for each term as master.
+// Java clients and other brokers can therefore detect duplicates of these messages with the same
+// bounded memory as for any other producer.
+type identities struct {
+	once sync.Once
+	name string
+	last atomic.Uint64
+}
+
+// next returns a number that this master has not used before.
+func (ids *identities) next(ms *master) string {
+	ids.once.Do(func() { ids.name = ms.name("") })
+	return strconv.FormatUint(ids.last.Add(1), 10)
+}
+
+// repeatID returns a new message id for one delivery of a repeating scheduled message. Each such id
+// has its own producer part, because ActiveMQ's auditNetworkProducers requires the messages of one
+// producer to arrive in order.
+func (ms *master) repeatID() string {
+	n := ms.identities.next(ms)
+	return "ID:" + ms.identities.name + ":" + n + ":1:1:1"
+}
+
+// asCopy returns m with a new identity and the same JMSMessageID. Call it whenever the broker
+// enqueues a message that was enqueued before. Otherwise a Java client or the next broker discards
+// the copy as a duplicate. The identity is stored in the header, so it survives a failover.
+func (ms *master) asCopy(m *message.Message) *message.Message {
+	n := ms.identities.next(ms)
+	return m.WithIdentity(message.CopyPrefix + ms.identities.name + ":1:1:" + n)
+}
+
+// storedAsCopy is asCopy for a stored message that returns to box, and also returns the new header.
+// A message whose header has no space for an identity stays as it is.
+func (ms *master) storedAsCopy(m *message.Message, header []byte, box *mailbox) (*message.Message, []byte) {
+	if c, h := successor(ms.asCopy(m), m, box, box); len(h) <= store.MaxHeader {
+		return c, h
+	}
+	return m, header
+}
+
+// successor returns c, which replaces old, with the header to store. A bridge may have forwarded old
+// without a logged acknowledgement, so c keeps the message.Origin of old.
+func successor(c, old *message.Message, from *mailbox, to ...*mailbox) (*message.Message, []byte) {
+	if old.Identity != "" || !isDeadLetter(old) { // dead letters without an identity may share one key
+		targets := make([]message.Holder, len(to))
+		for i, box := range to {
+			targets[i] = box.holderOf(c)
+		}
+		if old.Expiration != 0 && c.Expiration != old.Expiration || isOrphan(c) {
+			targets = nil // the forwarded copy can expire or had no subscriber, so it does not replace c
+		}
+		next := c.Succeeding(old, from.holderOf(old), targets...)
+		if h := next.AppendHeader(nil); len(h) <= store.MaxHeader {
+			return next, h
+		}
+	}
+	return c, c.AppendHeader(nil)
+}
+
+func (b *mailbox) holderOf(m *message.Message) message.Holder {
+	h := message.Holder{Destination: b.destination(m)}
+	if b.durable != nil {
+		h.Subscription = b.name
+	}
+	return h
+}

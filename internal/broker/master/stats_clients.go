@@ -1,0 +1,217 @@
+package master
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// ConsumerStats describes one subscription.
+type ConsumerStats struct {
+	ID, Conn    string // ids of the subscription and of its connection
+	Spec        broker.Spec
+	Prefetch    int    // the current prefetch
+	Outstanding int    // unacknowledged deliveries
+	Staged      int    // deliveries that are acknowledged in open transactions
+	Waiting     uint64 // undelivered messages of a topic subscription, durable or not
+	Dispatched  uint64
+	Dequeued    uint64
+	Discarded   uint64    // topic messages that were dropped because the consumer was too slow
+	Oldest      time.Time // time of the oldest unacknowledged delivery; zero if there is none
+	LastAck     time.Time // time of the last acknowledgement that took effect; zero if there was none
+	Unread      bool      // the client is not reading from its connection
+}
+
+// Consumers returns the subscriptions of all connections.
+func (b *Broker) Consumers() []ConsumerStats {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	var all []ConsumerStats
+	for _, c := range ms.connections() {
+		subs := c.subscriptions()
+		slices.SortFunc(subs, func(a, b *subscription) int { return cmp.Compare(a.number, b.number) })
+		for _, s := range subs {
+			all = append(all, s.stats())
+		}
+	}
+	return all
+}
+
+// ConsumersOf returns the subscriptions that consume from a destination.
+func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	q, t := ms.find(d)
+	sources := t.listeners()
+	if q != nil {
+		sources = q.consumers()
+	}
+	all := make([]ConsumerStats, len(sources))
+	for i, l := range sources {
+		all[i] = l.sub.stats()
+	}
+	return all
+}
+
+func (s *subscription) stats() ConsumerStats {
+	st := ConsumerStats{ID: s.ID(), Conn: s.conn.ID(), Spec: s.Spec(), Outstanding: s.Outstanding(), Dispatched: s.dispatched.Load(), Dequeued: s.dequeued.Load()}
+	s.Mu.Lock()
+	st.Prefetch, st.Staged = s.currentPrefetch, s.Counts().Staged
+	for d := range s.outstanding() {
+		st.Oldest = time.UnixMilli(d.At)
+		break
+	}
+	s.Mu.Unlock()
+	if at := s.lastAck.Load(); at != 0 {
+		st.LastAck = time.UnixMilli(at)
+	}
+	st.Unread = s.conn.room.Full()
+	for _, l := range s.currentSources() {
+		if l.box.dest.Kind.IsTopic() {
+			st.Waiting += l.box.status(0).Pending
+			st.Discarded += l.box.stats.discarded.Load()
+		}
+	}
+	st.Waiting -= min(uint64(st.Outstanding), st.Waiting)
+	return st
+}
+
+// ProducerStats describes a producer.
+type ProducerStats struct {
+	ID, Conn    string
+	Destination message.Destination // zero for an anonymous producer, whose messages name their destinations
+	Sent        uint64              // messages sent; valid if Counted
+	Counted     bool                // the producer is the only one of its connection
+}
+
+// Producers returns the producers of all connections.
+func (b *Broker) Producers() []ProducerStats {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	var all []ProducerStats
+	for _, c := range ms.connections() {
+		own := c.producers()
+		first := len(all)
+		for id, p := range own {
+			s := ProducerStats{ID: id, Conn: c.ID(), Destination: p.to, Counted: len(own) == 1}
+			if s.Counted {
+				s.Sent = c.stats.enqueued.Load()
+			}
+			all = append(all, s)
+		}
+		slices.SortFunc(all[first:], func(a, b ProducerStats) int { return cmp.Compare(a.ID, b.ID) })
+	}
+	return all
+}
+
+// BlockedStats describes a sender that is blocked by flow control.
+type BlockedStats struct {
+	Conn        string
+	Destination message.Destination
+	Since       time.Time
+	Why         string // the limit, and the destinations that use most of it
+}
+
+// Blocked returns the senders that are blocked by flow control, the longest-blocked first.
+func (b *Broker) Blocked() []BlockedStats {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	u := &ms.usage
+	u.mu.Lock()
+	waiting := make([]*blockedSend, 0, len(u.blocked))
+	for w := range u.blocked {
+		waiting = append(waiting, w)
+	}
+	u.mu.Unlock()
+	all := make([]BlockedStats, len(waiting))
+	for i, w := range waiting {
+		all[i] = BlockedStats{Conn: w.c.ID(), Destination: w.dest, Since: w.since, Why: w.first}
+	}
+	slices.SortFunc(all, func(a, b BlockedStats) int { return a.Since.Compare(b.Since) })
+	return all
+}
+
+// Connection returns the statistics of the connection with the given ID, or ErrNoConnection.
+func (b *Broker) Connection(id string) (ConnStats, error) {
+	ms := b.current()
+	if ms == nil {
+		return ConnStats{}, ErrNoConnection
+	}
+	ms.conns.Lock()
+	c := ms.conns.ids[id]
+	ms.conns.Unlock()
+	if c == nil {
+		return ConnStats{}, ErrNoConnection
+	}
+	return c.status(), nil
+}
+
+// ProtocolStats counts the activity of one protocol's clients since this node became master.
+type ProtocolStats struct {
+	Protocol    string // the name without a version, such as stomp or openwire
+	Connections int    // open connections
+	Sent        uint64 // messages received from clients
+	Delivered   uint64 // messages delivered to clients
+	Dequeued    uint64 // messages acknowledged by clients
+}
+
+func (p *ProtocolStats) add(c *counters) {
+	p.Sent += c.enqueued.Load()
+	p.Delivered += c.dispatched.Load()
+	p.Dequeued += c.dequeued.Load()
+}
+
+// Protocols returns the statistics of each protocol that a client has used, sorted by name. It
+// returns nil if this node is not the master.
+func (b *Broker) Protocols() []ProtocolStats {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	ms.conns.Lock()
+	defer ms.conns.Unlock()
+	all := map[string]ProtocolStats{}
+	for name, closed := range ms.conns.closedStats {
+		all[name] = closed
+	}
+	for c := range ms.conns.all {
+		p := all[c.protocol()]
+		p.Connections++
+		p.add(&c.stats)
+		all[c.protocol()] = p
+	}
+	out := make([]ProtocolStats, 0, len(all))
+	for name, p := range all {
+		p.Protocol = name
+		out = append(out, p)
+	}
+	slices.SortFunc(out, func(a, b ProtocolStats) int { return cmp.Compare(a.Protocol, b.Protocol) })
+	return out
+}
+
+// protocol returns the name of the client's protocol, without the version.
+func (c *localConn) protocol() string {
+	name, _, _ := strings.Cut(c.Info().Protocol, "+")
+	return name
+}
+
+// retainStatsLocked adds the counters of a closing connection to the totals of its protocol.
+func (ms *master) retainStatsLocked(c *localConn) {
+	if _, exists := ms.conns.all[c]; exists {
+		p := ms.conns.closedStats[c.protocol()]
+		p.add(&c.stats)
+		ms.conns.closedStats[c.protocol()] = p
+	}
+}

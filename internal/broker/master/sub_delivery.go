@@ -1,0 +1,332 @@
+package master
+
+import (
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// A delivery is a Delivery at the master.
+type delivery struct {
+	broker.Delivery
+	source     *source // nil for a browser
+	entry      *queue.Entry
+	topic      *counters // see topicCounters; may be nil
+	size       int64     // bytes that count against the connection's budget for unwritten deliveries
+	queueBytes int64     // the share of the message in maxQueueBytes; 0 if its queue had no such limit at the dispatch
+	kilobytes  uint32    // size of a message that stays in memory for an advisory; see cost
+
+	suspended bool // see Suspend; only the Outlet uses it
+	exclusive bool // the consumer was exclusive at the dispatch
+	credited  bool // the dispatch took a credit of the prefetch
+}
+
+// newDelivery returns a delivery to the subscription with the given fields.
+func (s *subscription) newDelivery(fields broker.Delivery) *delivery {
+	d := &delivery{Delivery: fields}
+	d.Sub, d.Dispatch = s, d
+	return d
+}
+
+// deliveryFor returns the delivery of an entry to the consumer. The caller sets its message and destination.
+func (l *source) deliveryFor(e *queue.Entry, now int64) *delivery {
+	d := l.sub.newDelivery(broker.Delivery{Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, Pinned: e.Pinned, At: now})
+	d.source, d.entry = l, e
+	if e.Attempts > 0 {
+		d.RedeliveryDelay = time.Duration(l.box.policy().redeliveryDelay(e.Attempts)) * time.Millisecond
+	}
+	return d
+}
+
+func deliveryOf(d *broker.Delivery) *delivery { return d.Dispatch.(*delivery) }
+
+func (d *delivery) sub() *subscription { return d.Sub.(*subscription) }
+
+// outstanding returns the deliveries that are not taken, in the order of their IDs. Mu is held.
+func (s *subscription) outstanding() iter.Seq[*delivery] {
+	return func(yield func(*delivery) bool) {
+		for _, d := range s.All() {
+			if !d.Taken() && !yield(deliveryOf(d)) {
+				return
+			}
+		}
+	}
+}
+
+// delivery returns an outstanding delivery, or nil.
+func (s *subscription) delivery(id uint64) *delivery {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	if d := s.Find(id); d != nil {
+		return deliveryOf(d)
+	}
+	return nil
+}
+
+// unsettled is like Outstanding, but includes the deliveries that open transactions have acknowledged.
+func (s *subscription) unsettled() int {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	return s.Counts().Unsettled
+}
+
+func (d *delivery) Number() (queue, number uint64) {
+	if d.source == nil || d.entry == nil || d.entry.Volatile {
+		return 0, 0
+	}
+	return uint64(d.source.box.id), d.entry.Seq
+}
+
+func (d *delivery) Written() {
+	n := d.size
+	d.size = 0
+	switch {
+	case n == 0:
+	case d.suspended:
+		d.sub().room.Release(n)
+	default:
+		d.sub().conn.room.Empty(n)
+	}
+}
+
+// address gives d.Message the headers of its copy. Migrations route by these headers, so they
+// always see the queue.
+func (d *delivery) address(ms *master) {
+	d.Message = withoutRecordedTopics(d.Message)
+	if d.Destination != d.Message.Destination {
+		d.Message, d.AsSent = ms.addressed(d.Destination, d.Message, !d.sub().conn.isTool())
+	}
+}
+
+// destination returns the destination that a delivery of m reports. For a queue, that is the queue
+// itself, wherever the message was sent.
+func (b *mailbox) destination(m *message.Message) message.Destination {
+	if !b.dest.Kind.IsTopic() {
+		return b.dest
+	}
+	if b.durable == nil {
+		return m.Destination
+	}
+	return b.subscribedTopic(m)
+}
+
+func (d *delivery) VolatileNumber() (queue, number uint64) {
+	if d.source == nil || d.entry == nil || !d.entry.Volatile || d.source.box.id == 0 {
+		return 0, 0
+	}
+	return uint64(d.source.box.id), d.entry.Sub
+}
+
+func (s *subscription) Prefetched() (queue, first, last uint64, err error) {
+	box := s.storedMailbox()
+	if box == nil {
+		return 0, 0, 0, &broker.Error{Kind: broker.KindNotMaster, Op: "read a subscription", Detail: "the subscription is closed"}
+	}
+	var after store.Pos
+	for left := s.spec.Prefetch; left > 0; {
+		list, err := s.conn.master.cfg.Store.Load(box.id, after, left, 1<<20)
+		if err != nil {
+			return 0, 0, 0, storeError("read a subscription", err)
+		}
+		if len(list) == 0 {
+			break
+		}
+		for i := range list {
+			seq := uint64(list[i].Pos.Seq)
+			if last = max(last, seq); first == 0 || seq < first {
+				first = seq
+			}
+		}
+		after, left = list[len(list)-1].Pos, left-len(list)
+	}
+	for lane := after.Lane + 1; first != 0 && box.hasPriorityLanes() && lane <= topPriority; lane++ {
+		head, err := s.conn.master.cfg.Store.Load(box.id, store.Pos{Lane: lane}, 1, 1)
+		if err != nil {
+			return 0, 0, 0, storeError("read a subscription", err)
+		}
+		if len(head) == 0 {
+			break
+		}
+		first, lane = min(first, uint64(head[0].Seq)), head[0].Lane
+	}
+	return uint64(box.id), first, last, nil
+}
+
+func (c *localConn) SortNotes(owner string, names []string) {
+	ret := &c.master.retained
+	ret.mu.Lock()
+	defer ret.mu.Unlock()
+	own := ret.notes[owner]
+	position := func(name string) store.Pos {
+		if e := own[name]; e != nil {
+			return e.pos
+		}
+		return store.Pos{}
+	}
+	slices.SortStableFunc(names, func(a, b string) int {
+		switch p, q := position(a), position(b); {
+		case p.Less(q):
+			return -1
+		case q.Less(p):
+			return 1
+		}
+		return 0
+	})
+}
+
+// pinPrefix starts the key of a pin record.
+//
+// A pinned message does not expire, because its consumer must finish a protocol exchange that has
+// already begun for the message. The pin is a record of the queueState with the key
+// "p<lane>/<seq>". The record exists until the message leaves its queue. A master of an earlier
+// version ignores the record.
+const pinPrefix = "p"
+
+func pinKey(p queue.Place) string { return pinPrefix + strings.TrimPrefix(delayKey(p), delayPrefix) }
+
+func (d *delivery) Pin(done func(error)) {
+	box, e := d.source.box, d.entry
+	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+		state := &box.shard.master.retained.state
+		if e.State() != queue.Gone && !e.Volatile {
+			e.Expires, e.Pinned = 0, true
+			state.set(box.id, pinKey(e.Place), "1")
+		}
+		state.whenLogged(func(err error) { done(storeError("pin a message", err)) })
+	}})
+}
+
+// restorePin applies the stored pin to a message that was read from the store. The loader calls it.
+func (b *mailbox) restorePin(e *queue.Entry) {
+	state := &b.shard.master.retained.state
+	if e.Expires == 0 {
+		return
+	}
+	if state.get(b.id, pinKey(e.Place)) != "" {
+		e.Expires, e.Pinned = 0, true
+	}
+}
+
+// forgetPin deletes the pin of a message that has left its queue.
+func (b *mailbox) forgetPin(e *queue.Entry) {
+	if e.Pinned {
+		b.shard.master.retained.state.set(b.id, pinKey(e.Place), "")
+	}
+}
+
+// forgetPurgedPins is forgetPin for the messages of a purge, which need not be in memory.
+func (b *mailbox) forgetPurgedPins() {
+	b.shard.master.retained.state.clearIf(b.id, func(key string) bool {
+		place, isPin := strings.CutPrefix(key, pinPrefix)
+		_, seq, ok := parsePair(place, 8)
+		return isPin && ok && seq <= b.intake.purged.Load()
+	})
+}
+
+// maxSuspended is the number of suspended bytes at which dispatch to a subscription pauses.
+const maxSuspended = 64 << 10
+
+func (d *delivery) Suspend() {
+	if d.size != 0 && !d.suspended {
+		d.suspended = d.sub().room.Suspend(d.size, d.sub().conn.master.share(limits.DeliveryMemory))
+	}
+}
+
+func (d *delivery) Retained() int {
+	if d.source == nil || !d.entry.Volatile && !d.source.box.policy().Advise.Consumed {
+		return 0
+	}
+	return d.Message.Size()
+}
+
+func (s *subscription) Withdraw(id uint64) {
+	var tx *transaction
+	s.Mu.Lock()
+	if list := s.Between(id, id); len(list) > 0 {
+		tx = transactionOf(list[0].Tx())
+	}
+	s.Mu.Unlock()
+	if tx == nil {
+		return
+	}
+	var found *ackSet
+	tx.mu.Lock()
+	for i, a := range slices.Backward(tx.acks) {
+		if len(a.held) == 1 && a.held[0].sub() == s && a.held[0].ID == id {
+			found, tx.acks = a, slices.Delete(tx.acks, i, i+1)
+			break
+		}
+	}
+	tx.mu.Unlock()
+	if found != nil {
+		found.undo(lostAck)
+	}
+}
+
+// An unacknowledged delivery takes memory even if its message is not in memory. The prefetch does
+// not bound the number of such deliveries: an OpenWire client regains credit by reporting messages
+// as delivered, and any client can ask for a huge prefetch. The unacknowledged deliveries of a
+// connection therefore have a budget in bytes.
+const (
+	// freeUnacked is how many bytes of each consumer's unacknowledged deliveries do not count
+	// toward the budget. It covers the largest default prefetch, so that dispatch to a consumer
+	// that acknowledges in batches never pauses.
+	freeUnacked = 32768 * ackBytes
+)
+
+// cost returns the bytes that an unacknowledged delivery counts toward its connection's budget.
+func (d *delivery) cost() int64 { return ackBytes + int64(d.kilobytes)<<10 }
+
+// countUnacked adds bytes, which may be negative, to the unacknowledged deliveries of a subscription.
+// mu is held.
+func (s *subscription) countUnacked(bytes int64) {
+	before := max(s.unackedBytes-freeUnacked, 0)
+	s.unackedBytes += bytes
+	change := max(s.unackedBytes-freeUnacked, 0) - before
+	if change == 0 || s.room == nil {
+		return
+	}
+	c, limit := s.conn, s.conn.master.unackedLimit()
+	switch total := c.unackedBytes.Add(change); {
+	case change > 0 && total >= limit:
+		s.room.Pause(true)
+	case change < 0 && total-change >= limit && (total < limit || s.unackedBytes <= freeUnacked):
+		c.master.wg.Go(c.resumeConsumers) // in a new goroutine, because resumeConsumers takes the locks of the subscriptions
+	}
+}
+
+func (ms *master) unackedLimit() int64 {
+	return max(ms.share(limits.DeliveryMemory), ms.cfg.Limits.Transaction)
+}
+
+// resumeConsumers resumes dispatch to each paused subscription that is within the budget for
+// unacknowledged deliveries again.
+func (c *localConn) resumeConsumers() {
+	for _, s := range c.subscriptions() {
+		s.Mu.Lock()
+		resumes := s.room.Paused() && (s.unackedBytes <= freeUnacked || c.unackedBytes.Load() < c.master.unackedLimit())
+		if resumes {
+			s.room.Pause(false)
+		}
+		s.Mu.Unlock()
+		if resumes {
+			s.reopened()
+		}
+	}
+}
+
+// warnIfPaused logs a warning if dispatch to the subscription is paused by the budget for
+// unacknowledged deliveries.
+func (s *subscription) warnIfPaused() {
+	if ms := s.conn.master; s.room.Paused() && ms.host.ShouldLog("unacknowledged") {
+		ms.cfg.Logger.Warn("Dispatch to a consumer pauses until it acknowledges messages: the unacknowledged deliveries of its connection have reached their memory limit; increase transactionLimit to allow more",
+			"destination", s.spec.Destination.String(), "remote", s.conn.Info().Remote, "unacknowledged", s.Outstanding(), "limit", ms.unackedLimit())
+	}
+}

@@ -1,0 +1,661 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// openDurable opens a durable topic subscription, and creates it in the log if it is new. A
+// subscription whose topic, selector or noLocal flag has changed is replaced [JMS 1.1 §6.11.1].
+// The backlog of the old subscription goes to the bin, or the replacement is refused.
+func (s *subscription) openDurable(all []message.Destination) error {
+	c := s.conn
+	if err := c.answerMigration(&s.spec); err != nil {
+		return err
+	}
+	want, err := c.durableFor(&s.spec, all)
+	if err == nil && c.master.unconverted(want.Topic) {
+		err = c.mayReadDurable(want) // includes the alias
+	}
+	if err == nil {
+		err = c.keepOpened(&s.spec, &want)
+	}
+	if err != nil {
+		return err
+	}
+	box, err := s.durableMailbox(want)
+	for err == nil && !box.acquire(s.spec.Group != "" && !s.spec.Exclusive, c.resumesClosing) {
+		if !box.awaitDelete(c.Ctx) {
+			return inUse(&want)
+		}
+		box, err = s.durableMailbox(want)
+	}
+	if err != nil {
+		return err
+	}
+	box.noteBridge(c)
+	s.prefetch(box.policy().DurableTopicPrefetch)
+	s.attach(s.newSource(box))
+	return nil
+}
+
+// durableFor returns the durable subscription that a consumer asks for, if it is valid.
+func (c *localConn) durableFor(spec *broker.Spec, all []message.Destination) (want store.Subscription, err error) {
+	const op = "subscribe"
+	if c.master.cfg.NoDurables && !strings.HasPrefix(spec.Group, broker.NonDurableSharedPrefix) {
+		return want, broker.Errorf(broker.KindInvalidArgument, op, "Durable Consumers are not allowed")
+	}
+	if c.Info().ClientID == "" {
+		return want, broker.Errorf(broker.KindInvalidClientID, op, "a durable subscription needs a client id")
+	}
+	names := make([]string, len(all))
+	for i, d := range all {
+		switch {
+		case d.Kind == message.TempTopic:
+			return want, broker.ActiveMQError(broker.KindInvalidArgument, "A durable subscription cannot be created for a temporary topic.")
+		case d.Kind != message.Topic:
+			return want, broker.Errorf(broker.KindInvalidDestination, op, "%s is not a topic: only topics have durable subscriptions", d)
+		case broker.IsAdvisory(d):
+			return want, broker.ActiveMQError(broker.KindInvalidArgument, "Cannot create a durable subscription for an advisory Topic")
+		}
+		if err := broker.CheckName(op, d); err != nil {
+			return want, err
+		}
+		names[i] = d.Name
+	}
+	slices.Sort(names) // the order of the names does not matter
+	d := message.Destination{Kind: message.Topic, Name: strings.Join(slices.Compact(names), ",")}
+	if err := broker.CheckName(op, d); err != nil {
+		return want, err
+	}
+	want = store.Subscription{Client: cmp.Or(spec.Group, c.Info().ClientID), Name: spec.DurableName, Topic: d.Name, Selector: spec.Selector, NoLocal: spec.NoLocal}
+	if spec.Group == "" && broker.IsShared(&want) && !c.isTool() {
+		return want, broker.Errorf(broker.KindInvalidClientID, op, "client ids that begin with %s or %s are reserved for shared subscriptions", broker.SharedPrefix, broker.NonDurableSharedPrefix)
+	}
+	if other := c.master.conflictingDurable(&want); other != nil {
+		return want, broker.Errorf(broker.KindInUse, op, "client %q already has a subscription %q: a shared and an unshared subscription cannot have the same name", c.Info().ClientID, want.Name)
+	}
+	return want, nil
+}
+
+// withStoredPrefixes returns the destination of spec. If that repeats the stored list of its durable subscription, which has
+// no prefixes, it returns the subscription's topics. Split could find other topics, and they would replace the subscription.
+func (c *localConn) withStoredPrefixes(spec *broker.Spec) message.Destination {
+	if d := spec.Destination; spec.IsDurable() && d.Kind == message.Topic && d.Composite() {
+		reg := &c.master.registry
+		reg.mu.RLock()
+		defer reg.mu.RUnlock()
+		if box := reg.subs[subscriber{cmp.Or(spec.Group, c.Info().ClientID), spec.DurableName}]; box != nil && box.durable.Topic == d.Name {
+			return box.dest
+		}
+	}
+	return spec.Destination
+}
+
+// storedSelector returns the selector of spec, or its stored form for a guest.
+func (c *localConn) storedSelector(spec *broker.Spec) string {
+	if plain, converts := strings.CutPrefix(spec.Selector, "convert_string_expressions:"); converts && spec.Guest && spec.IsDurable() && c.Info().ClientID != "" {
+		if box := c.master.recipient(c.Info().ClientID, spec.DurableName); box != nil && box.durable.Selector == plain {
+			return plain
+		}
+	}
+	return spec.Selector
+}
+
+// reopensList reports whether a consumer asks for an existing durable subscription to a list. Such a subscription
+// neither keeps its topics nor creates them, so its user needs no permission to create those that were removed.
+func (c *localConn) reopensList(spec *broker.Spec, all []message.Destination) bool {
+	if !spec.IsDurable() || len(all) < 2 {
+		return false
+	}
+	want, err := c.durableFor(spec, all)
+	reg := &c.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	box := reg.subs[subscriber{want.Client, want.Name}]
+	return err == nil && box != nil && box.wildcard && *box.durable == want
+}
+
+// durableMailbox returns the mailbox of a durable subscription, which it creates or replaces if necessary.
+func (s *subscription) durableMailbox(want store.Subscription) (*mailbox, error) {
+	const op = "subscribe"
+	c := s.conn
+	key := subscriber{want.Client, want.Name}
+	reg := &c.master.registry
+	var held charge // charge of the new subscription, until its creation is proposed
+	defer reg.resources.release(&held)
+	for {
+		if err := c.usable(op); err != nil {
+			return nil, err
+		}
+		reg.mu.RLock()
+		box := reg.subs[key]
+		reg.mu.RUnlock()
+		switch {
+		case box == nil:
+			if err := s.admitDurable(&want, &held, c.chargeWidenedBy(&want)); err != nil {
+				return nil, err
+			}
+			taken := held
+			held = charge{}
+			if err := s.createDurable(want, taken); err != nil {
+				return nil, err
+			}
+		case *box.durable == want && (box.inBackfill() || box.backfillErr == nil):
+			return box, c.awaitBackfill(box)
+		default:
+			if err := c.mayUseMailbox(box); err != nil {
+				return nil, err // the old subscription may belong to another user
+			}
+			if c.isTool() && *box.durable != want { // a client may have changed it since the command's check
+				return nil, broker.Errorf(broker.KindInUse, op, "subscription %s has another topic, selector or noLocal flag, which this command does not replace: run it again", broker.Clip(want.Name))
+			}
+			if old := box.durable; s.spec.Guest && *old != want {
+				return nil, broker.Errorf(broker.KindInvalidArgument, op, "subscription %s has the topic %q, the selector %q and noLocal=%t: use these settings, or delete the subscription first",
+					broker.Clip(old.Name), broker.Clip(old.Topic), old.Selector, old.NoLocal)
+			}
+			if err := box.checkStrategy(want.Topic, false); err != nil {
+				return nil, err
+			}
+			// A refused replacement must leave the old subscription in place.
+			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
+				return nil, err
+			}
+			if err := s.checkBackfillSpace(&want, box); err != nil {
+				return nil, err
+			}
+			if err := c.dropDurable(op, box, ReasonSubscriptionReplaced); err != nil && broker.KindOf(err) == broker.KindResourceLimit {
+				return nil, &broker.Error{Kind: broker.KindResourceLimit, Op: op, Err: err,
+					Detail: "subscription " + broker.Clip(want.Name) + " has a backlog for another topic, selector or noLocal flag, so consume it or unsubscribe first"}
+			} else if err != nil && !box.awaitDelete(c.Ctx) {
+				return nil, err
+			}
+		}
+	}
+}
+
+// chargeWidenedBy returns the charge of a bridge's subscription that want widens, or the zero charge. A bridge deletes
+// the narrower subscription only after it has the wider one, so it may exceed a limit by one subscription.
+func (c *localConn) chargeWidenedBy(want *store.Subscription) *charge {
+	reg := &c.master.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if c.Info().Via != "" {
+		for _, box := range reg.clients[want.Client] {
+			if box.ofBridge() && box.durable.Topic != want.Topic && wildcard.Includes(want.Topic, box.durable.Topic) {
+				return &box.charge
+			}
+		}
+	}
+	return &charge{}
+}
+
+// admitDurable checks the permissions and limits for a new durable subscription, and stores its
+// charge in held. It does nothing if held already has a charge. old is the charge of the
+// subscription that the new one replaces, or the zero charge.
+func (s *subscription) admitDurable(want *store.Subscription, held, old *charge) (err error) {
+	if held.weight > 0 {
+		return nil
+	}
+	c := s.conn
+	if s.spec.Group == "" && broker.IsShared(want) && c.migrates() { // any client can choose the connection id of a migration
+		if err := c.mayMigrate(); err != nil {
+			return err
+		}
+	}
+	if err := c.mayAddDurable(want); err != nil {
+		return err
+	}
+	if !c.usesSessions() && c.Info().Protocol != internalProtocol && !c.isPermittedMigration() { // these continue a stored one
+		if err := c.master.checkSessionName("subscribe", want); err != nil {
+			return err
+		}
+	}
+	*held, err = c.master.registry.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)
+	if err != nil {
+		return err
+	}
+	return c.master.createTopicOf(want, s.creator())
+}
+
+// createTopicOf creates the topic of a new durable subscription within the limits of its creator. addDurable cannot
+// refuse the topic, because the log already has the subscription. A pattern or a list creates no topic.
+func (ms *master) createTopicOf(sub *store.Subscription, by creator) (err error) {
+	if d := (message.Destination{Kind: message.Topic, Name: sub.Topic}); !wildcard.IsPattern(d.Name) && !d.Composite() {
+		_, err = ms.topicFor("subscribe", d, by)
+	}
+	return err
+}
+
+// createDurable logs a new durable subscription, and waits for its backfill if it needs one.
+func (s *subscription) createDurable(want store.Subscription, taken charge) error {
+	c := s.conn
+	var f *backfill
+	if s.mayRecover() {
+		f = newBackfill(s)
+		if err := c.mayReadDurable(want); err != nil { // a replacement has waited for the log since the last check
+			c.master.registry.resources.release(&taken)
+			return err
+		}
+	}
+	var b store.Batch
+	created := c.master.logDurable(&b, want, f)
+	err := c.master.proposeThen(c.Ctx, "subscribe", &b, func(res store.Result, err error) {
+		if err != nil {
+			c.master.registry.resources.release(&taken)
+			return
+		}
+		created(res.Ops, taken)
+	})
+	if err != nil || f == nil || f.box == nil {
+		return err
+	}
+	return c.awaitBackfill(f.box)
+}
+
+// logDurable adds a new durable subscription to a batch. The caller passes the batch's outcomes and the subscription's
+// charge to created, which also starts f. f may be nil.
+func (ms *master) logDurable(b *store.Batch, want store.Subscription, f *backfill) (created func([]store.Outcome, charge)) {
+	name := subscriptionName(subscriber{want.Client, want.Name})
+	if f != nil {
+		f.mark(b, name)
+	}
+	i := b.Len()
+	b.CreateQueue(store.KindSubscription, name, &want)
+	return func(outs []store.Outcome, taken charge) {
+		if f != nil {
+			f.marker = outs[i-1].Queue
+		}
+		if ms.createdDurable(outs[i], nil, want, taken, f); f != nil && f.box == nil { // another consumer was first
+			f.unmark()
+		}
+	}
+}
+
+// createdDurable handles the outcome of the creation of a durable subscription. A subscription that
+// already existed is unchanged. taken is the charge for a new subscription, or zero. f may be nil.
+func (ms *master) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, f *backfill) {
+	defer ms.registry.resources.release(&taken)
+	if err != nil {
+		return
+	}
+	key := subscriber{want.Client, want.Name}
+	reg := &ms.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if box := reg.subs[key]; box != nil && box.id == out.Queue {
+		return
+	}
+	info, ok := ms.cfg.Store.Queue(out.Queue)
+	if !ok {
+		return // the store failed
+	}
+	box := ms.addDurable(out.Queue, info.Name, info.Subscription, taken)
+	box.tail, box.shared.fresh = uint64(info.Last), true
+	if f != nil && out.Code == store.Done {
+		f.start(box)
+	}
+	ms.recordCreator(out.Queue, taken.user)
+	taken = charge{}
+}
+
+func (c *localConn) Durables() []store.Subscription {
+	reg := &c.master.registry
+	reg.mu.RLock()
+	boxes := slices.Collect(maps.Values(reg.subs))
+	reg.mu.RUnlock()
+	var all []store.Subscription
+	for _, box := range boxes {
+		if c.mayReadStored(box.dest) == nil {
+			all = append(all, *box.durable)
+		}
+	}
+	return all
+}
+
+func inUse(s *store.Subscription) error {
+	return broker.ActiveMQError(broker.KindInUse, "Durable consumer is in use for client: %s and subscriptionName: %s", s.Client, s.Name)
+}
+
+// subscriptionName returns the store's queue name for a durable subscription. The name is
+// unambiguous for any client id and subscription name.
+func subscriptionName(k subscriber) string {
+	return clientEscaper.Replace(k.client) + ":" + k.name
+}
+
+var clientEscaper = strings.NewReplacer("%", "%25", ":", "%3A")
+
+// subscriberOf is the inverse of subscriptionName.
+func subscriberOf(name string) subscriber {
+	client, sub, _ := strings.Cut(name, ":")
+	return subscriber{strings.NewReplacer("%3A", ":", "%25", "%").Replace(client), sub}
+}
+
+// dropDurable deletes a durable subscription that has no consumer. It first blocks new consumers.
+func (ms *master) dropDurable(ctx context.Context, op string, x exit) error {
+	box := x.box
+	if !box.beginDelete() {
+		return inUse(box.durable)
+	}
+	blocked := true // until a proposal takes over the call of endDelete
+	err := ms.discardAll(ctx, op, x, func(x *exit) error {
+		if !blocked && !box.beginDelete() {
+			return inUse(box.durable)
+		}
+		blocked = false
+		out, err := ms.proposeDeletion(ctx, op, x, func(out store.Outcome, err error) { ms.durableDeleted(x, &out, err) })
+		if out.Code == store.NotEmpty {
+			return errNotEmpty
+		}
+		return err
+	})
+	if blocked {
+		box.endDelete(false)
+	}
+	return err
+}
+
+// dropDurable deletes a durable subscription for its owner.
+func (c *localConn) dropDurable(op string, box *mailbox, reason Reason) error {
+	return c.master.dropDurable(c.reviewed(false), op, exit{box: box, reason: reason, actor: c.label})
+}
+
+// durableDeleted handles the outcome of the deletion of a durable subscription.
+func (ms *master) durableDeleted(x *exit, out *store.Outcome, err error) {
+	box, reg := x.box, &ms.registry
+	deleted := err == nil && out.Code != store.NotEmpty
+	defer box.endDelete(deleted)
+	if !deleted {
+		return
+	}
+	x.applied(out)
+	reg.mu.Lock()
+	ms.removeDurable(box)
+	reg.mu.Unlock()
+	reg.endBackfill(box)
+	box.end(x.reason)
+	ms.observe(Event{Kind: SubscriptionRemoved, Destination: box.dest, Durable: box.durable})
+}
+
+func (c *localConn) RemoveDurable(client, name string, done func(error)) {
+	const op = "unsubscribe"
+	reg := &c.master.registry
+	reg.mu.RLock()
+	box := reg.subs[subscriber{client, name}]
+	reg.mu.RUnlock()
+	var err error
+	if box != nil {
+		err = c.mayUseMailbox(box)
+	}
+	if err == nil && box != nil && c.Info().Via != "" {
+		err = c.checkDrained(op, box)
+	}
+	if err != nil {
+	} else if box == nil {
+		err = broker.ActiveMQError(broker.KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
+	} else if err = c.dropDurable(op, box, ReasonUnsubscribed); err != nil {
+		box.retryGate.reopen()
+	}
+	c.submit(failedOp(op, done, err))
+}
+
+// noteEmptyPull records which messages a durable subscription had when a pull found none. Only the shard calls it.
+func (b *mailbox) noteEmptyPull() {
+	next := b.machine.Mark().Seq + 1
+	if b.hasPrepared() {
+		next = math.MaxUint64
+	}
+	b.afterEmptyPull.Store(next)
+}
+
+func (b *mailbox) hasPrepared() bool { return b.intake.prepared.Load().orZero().messages > 0 }
+
+// checkDrained refuses a bridge's deletion of a subscription that its last pull has wrongly found empty. A pull misses
+// the messages that are delayed, held back, prepared or retried later.
+func (c *localConn) checkDrained(op string, box *mailbox) error {
+	next := box.afterEmptyPull.Load()
+	if next == 0 && c.relayed() && c.Info().Gone == nil { // the connection was resumed, so the pull may have reached an earlier master
+		next = math.MaxUint64
+	} else if next == 0 {
+		return nil // the bridge of an ActiveMQ does not pull
+	}
+	if err := c.awaitRequests(); err != nil {
+		return err
+	}
+	remains := box.hasPrepared()
+	for lane := store.Lane(0); lane <= topPriority && !remains; lane++ {
+		page, err := c.master.cfg.Store.Load(box.id, store.Pos{Lane: lane}, 1, 1)
+		if err != nil {
+			return storeError(op, err)
+		}
+		remains = len(page) > 0 && uint64(page[0].Seq) < next
+	}
+	if remains || !box.retryGate.close() {
+		return broker.Errorf(broker.KindInUse, op, "subscription %s has messages that cannot be delivered yet", broker.Clip(box.durable.Name))
+	}
+	return nil
+}
+
+// sharedConsumers counts the consumers of a shared subscription, as defined by MQTT 5 and JMS 2.0.
+// An unshared durable subscription has one consumer at a time.
+type sharedConsumers struct {
+	sync.Mutex
+	n        int
+	closing  int           // resumed consumers that are closing, beside the one that holds the subscription
+	deleting chan struct{} // set while the subscription is being deleted; closed when the attempt ends
+
+	fresh       bool      // this master has created the subscription
+	interrupted time.Time // when the broker last disconnected a consumer
+}
+
+// nonDurableSharedGrace is how long a non-durable shared subscription waits for a consumer after a
+// change of master, or after the broker has disconnected one.
+const nonDurableSharedGrace = time.Minute
+
+// acquire admits a consumer to a durable subscription. It reports false if the subscription is
+// being deleted. It also reports false if the subscription already has a consumer, unless both that
+// consumer and the new one share the subscription, or the new one is closing.
+func (b *mailbox) acquire(shares, closing bool) bool {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	if closing && !shares && b.active.Load() && b.shared.deleting == nil {
+		b.shared.closing++
+		return true
+	}
+	if (!shares || b.shared.n == 0) && !b.active.CompareAndSwap(false, true) {
+		return false
+	}
+	if shares {
+		b.shared.n++
+	}
+	return true
+}
+
+// release removes a consumer. It reports true if the subscription must now be deleted, and then
+// admits no further consumers.
+func (b *mailbox) release(interrupted bool) (last bool) {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	if interrupted {
+		b.shared.interrupted = time.Now()
+	}
+	if b.shared.closing > 0 {
+		b.shared.closing--
+		return false
+	}
+	b.shared.n = max(b.shared.n-1, 0)
+	b.active.Store(b.shared.n > 0)
+	return broker.IsNonDurableShared(b.durable) && !b.inGraceLocked(nonDurableSharedGrace) && b.beginDeleteLocked()
+}
+
+// inGraceLocked reports whether the broker may have disconnected a consumer within the period. A change of master counts
+// as a disconnect, because the previous master's consumers are unknown.
+func (b *mailbox) inGraceLocked(period time.Duration) bool {
+	now := time.Now()
+	return now.Sub(b.shared.interrupted) <= period || !b.shared.fresh && b.shard.master.edgeGate.openFor(now) < period
+}
+
+// beginDeleteAfter is like beginDelete, but also reports false during the grace period, which may be 0.
+func (b *mailbox) beginDeleteAfter(grace time.Duration) bool {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	return (grace == 0 || !b.inGraceLocked(grace)) && b.beginDeleteLocked()
+}
+
+// beginDelete blocks new consumers of a subscription that is about to be deleted. It reports false
+// if the subscription has consumers or is already being deleted.
+func (b *mailbox) beginDelete() bool { return b.beginDeleteAfter(0) }
+
+func (b *mailbox) beginDeleteLocked() bool {
+	if b.shared.deleting != nil || !b.active.CompareAndSwap(false, true) {
+		return false
+	}
+	b.shared.deleting = make(chan struct{})
+	return true
+}
+
+// endDelete ends an attempt to delete the subscription. If it was not deleted, consumers may attach
+// again.
+func (b *mailbox) endDelete(deleted bool) {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	close(b.shared.deleting)
+	if !deleted {
+		b.shared.deleting = nil
+		b.active.Store(false)
+	}
+}
+
+// awaitDelete waits for a running deletion of the subscription, so that the caller can create it
+// again. It reports false if no deletion is running.
+func (b *mailbox) awaitDelete(ctx context.Context) bool {
+	b.shared.Lock()
+	deleting := b.shared.deleting
+	b.shared.Unlock()
+	if deleting == nil {
+		return false
+	}
+	select {
+	case <-deleting:
+	case <-ctx.Done():
+	}
+	return true
+}
+
+// deleteShared deletes a non-durable shared subscription whose last consumer has closed. It does
+// not block.
+func (ms *master) deleteShared(box *mailbox) {
+	x := &exit{box: box, reason: ReasonSubscriberClosed}
+	ms.propose(x.batch(), func(res store.Result, err error) {
+		var out *store.Outcome
+		if err == nil {
+			out = &res.Ops[0]
+		}
+		ms.durableDeleted(x, out, err)
+		if err != nil { // sharedCleanupLoop retries the deletion
+			ms.logFailure(err, "Cannot delete an unused shared subscription", "client", box.durable.Client, "subscription", box.durable.Name)
+		}
+	})
+}
+
+// sharedCleanupLoop deletes non-durable shared subscriptions without a consumer. They remain after
+// a grace period, or if the consumer disconnected while the subscription was
+// being created.
+func (ms *master) sharedCleanupLoop() {
+	t := time.NewTicker(nonDurableSharedGrace)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ms.ctx.Done():
+			return
+		}
+		for _, b := range ms.registry.boxes() {
+			if broker.IsNonDurableShared(b.durable) && !b.inBackfill() && !ms.stopping.Load() && b.beginDeleteAfter(nonDurableSharedGrace) {
+				ms.deleteShared(b)
+			}
+		}
+	}
+}
+
+// conflictingDurable returns the subscription that prevents the creation of want, or nil. A shared
+// and an unshared subscription cannot have the same name and client id [JMS 2.0 §8.3.4].
+// The groups of MQTT are no client ids.
+func (ms *master) conflictingDurable(want *store.Subscription) *mailbox {
+	if session.IsSubscription(want.Name) {
+		return nil
+	}
+	client, shared := strings.CutPrefix(want.Client, broker.SharedPrefix)
+	if !shared {
+		client = broker.SharedPrefix + client
+	}
+	reg := &ms.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	return reg.subs[subscriber{client, want.Name}]
+}
+
+// owner returns the client id under which the durable subscription is stored.
+func (s *subscription) owner() string { return cmp.Or(s.spec.Group, s.conn.Info().ClientID) }
+
+// A durableList is a list of durable subscriptions. It is only appended to or replaced, so readers
+// may keep the slice. Removed subscriptions stay in the list until they are half of it, which makes
+// a removal amortized constant time.
+type durableList struct {
+	boxes   []*mailbox
+	removed int
+}
+
+func (l *durableList) add(b *mailbox) { l.boxes = append(l.boxes, b) }
+
+// remove counts the removal of a subscription whose mailbox is already marked as removed.
+func (l *durableList) remove() {
+	if l.removed++; 2*l.removed < len(l.boxes) {
+		return
+	}
+	*l = durableList{boxes: l.present(nil, nil)}
+}
+
+// present appends the subscriptions that are not removed and for which ok returns true. A nil ok
+// selects all.
+func (l *durableList) present(to []*mailbox, ok func(*mailbox) bool) []*mailbox {
+	for _, b := range l.boxes {
+		if !b.removed.Load() && (ok == nil || ok(b)) {
+			to = append(to, b)
+		}
+	}
+	return to
+}
+
+// empty reports whether no subscription is left.
+func (l *durableList) empty() bool { return l == nil || len(l.boxes) == l.removed }
+
+func (c *localConn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
+	reg := &c.master.registry
+	reg.mu.RLock()
+	boxes := slices.Collect(maps.Values(reg.subs))
+	reg.mu.RUnlock()
+	pending = map[[2]string]uint64{}
+	for _, box := range boxes {
+		if c.mayReadStored(box.dest) == nil {
+			pending[[2]string{box.durable.Client, box.durable.Name}] = box.pending()
+		} else {
+			hidden = true
+		}
+	}
+	return pending, hidden || c.missesJob() || slices.ContainsFunc(c.master.cfg.Store.Branches(), func(b store.Branch) bool {
+		return b.State == store.BranchPrepared && c.mayEnd(c.master.branches.known(b.Xid)) != nil
+	})
+}

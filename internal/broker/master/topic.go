@@ -1,0 +1,582 @@
+package master
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/security/access"
+)
+
+// A topic distributes messages to subscriptions. Only storedTopics records the topic itself.
+type topic struct {
+	master       *master
+	dest         message.Destination
+	owner        *ownership  // set for a temporary topic
+	policyCache  policyCache // see policy
+	stats        counters
+	durableStats counters // the deliveries to durable subscriptions
+	ledger       ledger
+	label        *traceLabel // see tracePlace
+	lastUse      lastUse
+	charge       charge
+	number       uint64                            // orders the topics by creation
+	durables     atomic.Int64                      // durableCount plus one; 0 before its first call
+	declared     atomic.Bool                       // the configuration or an operator has created it, so it is not evicted
+	byOperator   atomic.Bool                       // an operator has created it in this term
+	retroactive  atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
+	subscribers  atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
+	standby      []*source                         // see alreadyForwarded; guarded by the registry's lock
+}
+
+// A subscriberSet holds the non-durable subscriptions of a topic, grouped by shard. Publishing a
+// message posts one event per shard, regardless of the number of subscribers.
+type subscriberSet struct {
+	parts      []shardSources
+	n          int
+	closed     int // closed sources that are still in parts; see drop
+	unfiltered int // subscriptions that receive every message
+
+	exposed atomic.Bool // see exposeRecipients
+}
+
+type shardSources struct {
+	shard   *shard
+	sources []*source
+}
+
+// alreadyForwarded reports whether the remote broker of l already receives the topic's messages
+// over another connection. That happens if each broker has a duplex connector to the other, and it
+// would duplicate the messages. As in ActiveMQ, the first subscription is used, and the others are
+// on standby. Any reader can claim to be a bridge, so the first must have the same user or one who may
+// remove the topic's messages. The registry's lock is held.
+func (t *topic) alreadyForwarded(l *source) bool {
+	to := adjacentBroker(&l.sub.spec)
+	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
+		return adjacentBroker(&o.sub.spec) == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn) &&
+			wildcard.Permits(o.sub.spec.Queues, t.dest.Name) &&
+			(o.sub.conn.Sender() == l.sub.conn.Sender() || o.sub.conn.mayAll(access.Delete, t.dest) == nil)
+	})
+}
+
+// join adds a non-durable subscription. The registry's lock is held.
+func (t *topic) join(l *source) {
+	if t.alreadyForwarded(l) {
+		t.standby = append(t.standby, l)
+		return
+	}
+	if v := t.retroactive.Load(); v != nil && l.sub.recovers(t) {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.replay(l.sub, t.dest.Name, l.replayBuffered)
+	}
+	next := new(subscriberSet)
+	if old := t.subscribers.Load(); old != nil {
+		next = &subscriberSet{parts: slices.Clone(old.parts), n: old.n, closed: old.closed, unfiltered: old.unfiltered}
+	}
+	next.add(l)
+	t.subscribers.Store(next)
+	t.stats.consumers.Store(int64(next.n))
+}
+
+// leave removes a non-durable subscription. The registry's lock is held.
+func (t *topic) leave(l *source) {
+	if i := slices.Index(t.standby, l); i >= 0 {
+		t.standby = slices.Delete(t.standby, i, i+1)
+		return
+	}
+	t.drop(l)
+	waiting := t.standby
+	t.standby = nil
+	for _, l := range waiting {
+		t.join(l)
+	}
+}
+
+// unfiltered returns 1 if the subscription receives every message, otherwise 0.
+func (l *source) unfiltered() int {
+	if l.sub.selector == nil && !l.sub.spec.NoLocal {
+		return 1
+	}
+	return 0
+}
+
+// accepts reports whether a message passes the selector and the noLocal flag of a non-durable subscription.
+func (l *source) accepts(m *message.Message, from *localConn) bool {
+	if _, own := m.Attached.(*broker.Advisory); !own && l.sub.steersBridge() {
+		return false
+	}
+	return (!l.sub.spec.NoLocal || !l.sub.conn.sameClient(from)) && selects(l.sub.selector, m)
+}
+
+// steersBridge reports whether a bridge learns of this broker's consumers from the subscription. ActiveMQ's bridge ends at
+// any message there that is not an advisory of this broker.
+func (s *subscription) steersBridge() bool {
+	return s.conn.Info().Via != "" && s.spec.Via == "" && s.readsAdvisories()
+}
+
+// A publication collects the reports of several shards about one published message, to find out
+// whether any subscription selected it.
+type publication struct {
+	topic    *topic
+	shards   atomic.Int32 // number of shards that have not reported
+	selected atomic.Bool
+}
+
+// report records whether a subscription on one shard selected the message. Each shard calls it
+// once. p may be nil.
+func (p *publication) report(selected bool, m *message.Message, from *localConn) {
+	if p == nil {
+		return
+	}
+	if selected {
+		p.selected.Store(true)
+	}
+	if p.shards.Add(-1) == 0 && !p.selected.Load() {
+		p.topic.noSubscription(m, from)
+	}
+}
+
+// A topicAudit holds the subscriptions that have received a message from one of its several topics.
+type topicAudit struct {
+	seen        sync.Map
+	earlierCopy uint64 // the subscriptions that were open at this lastSubSerial have received another copy
+}
+
+// newTopicAudit returns nil if there is only one topic.
+func newTopicAudit(topics int) *topicAudit {
+	if topics < 2 {
+		return nil
+	}
+	return new(topicAudit)
+}
+
+// repeats reports whether l has the message already, and gets only one copy. a may be nil.
+func (a *topicAudit) repeats(l *source, m *message.Message) bool {
+	if a == nil || !l.audits(m) {
+		return false
+	}
+	// A selector may have rejected the earlier copy, because the dead letters of one message share an id.
+	opened := l.sub.opened.Load()
+	return opened != 0 && opened <= a.earlierCopy && l.sub.selector == nil || a.has(l)
+}
+
+// audits reports whether the copy m replaces the message's copies in other topics. A bridge needs the copy of each topic.
+func (l *source) audits(m *message.Message) bool {
+	return l.box.policy().Audit && l.sub.isApplication() && !l.sub.mayHide(m)
+}
+
+// mayHide reports whether the subscription's protocol may skip m because of its topic.
+func (s *subscription) mayHide(m *message.Message) bool {
+	return message.IsReservedTopic(m.Destination.Name) && !message.IsReservedTopic(s.spec.Destination.Name) && s.conn.usesSessions()
+}
+
+// has reports whether a source or mailbox has the message already, and records that it has. a may be nil.
+func (a *topicAudit) has(recipient any) bool {
+	if a == nil {
+		return false
+	}
+	_, seen := a.seen.LoadOrStore(recipient, nil)
+	return seen
+}
+
+func (t *topic) noSubscription(m *message.Message, from *localConn) {
+	t.ledger.add(ReasonNoSubscription, 1)
+	t.master.totals.add(ReasonNoSubscription, 1)
+	t.master.trace.add(traceRecord{kind: traceNotEnqueued, why: ReasonNoSubscription}, m, t.tracePlace(), labelOf(from), "")
+}
+
+// publish passes a message to the non-durable subscriptions, and reports whether there are any. The
+// last shard that receives the message releases the in-flight bytes. enqueued means that a queue or
+// a durable subscription has the message. Otherwise a message that no subscription selects is
+// counted as ReasonNoSubscription.
+func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueued bool, audit *topicAudit) bool {
+	t.stats.accept(m, false)
+	t.advise(m, from)
+	v := t.retroactive.Load()
+	var a *subscriberSet
+	if v == nil {
+		a = t.recipients()
+	}
+	if v != nil || a != nil {
+		m = t.master.publishedIn(t.dest, m)
+	}
+	if v != nil {
+		a = t.lockBuffer(v)
+		defer v.mu.Unlock()
+		v.add(m, from)
+	}
+	if a == nil {
+		if !enqueued {
+			t.noSubscription(m, from)
+		}
+		return false
+	}
+	var pub *publication
+	if !enqueued && a.unfiltered == 0 {
+		pub = &publication{topic: t}
+		pub.shards.Store(int32(len(a.parts)))
+	}
+	for i, p := range a.parts {
+		ev := event{kind: evPublish, sources: p.sources, msg: m, from: from, publication: pub, audit: audit}
+		if i == len(a.parts)-1 {
+			ev.bytes = bytes
+		}
+		p.shard.arrive(ev)
+	}
+	return true
+}
+
+// publishedIn returns m as the subscribers of the topic d receive it.
+func (ms *master) publishedIn(d message.Destination, m *message.Message) *message.Message {
+	if m.Destination != d {
+		if m = ms.copyIn(d, m); m.Destination != d {
+			m = m.RoutedTo(d)
+		}
+	}
+	return m
+}
+
+// listeners returns the non-durable subscriptions. t may be nil.
+func (t *topic) listeners() (all []*source) {
+	if t == nil {
+		return nil
+	}
+	if a := t.subscribers.Load(); a != nil {
+		all = slices.Collect(a.members())
+	}
+	return all
+}
+
+// topic returns a topic, and creates it on first use.
+func (ms *master) topic(op string, d message.Destination) (*topic, error) {
+	return ms.topicFor(op, d, creator{})
+}
+
+// declareTopic creates a topic that is not evicted when it is unused.
+func (ms *master) declareTopic(op string, d message.Destination) error {
+	ms.registry.mu.Lock()
+	defer ms.registry.mu.Unlock()
+	t, err := ms.topicLocked(op, d, creator{})
+	if err == nil {
+		t.declared.Store(true)
+	}
+	return err
+}
+
+// topicFor is like topic. If the topic must be created, the limits of its creator apply.
+func (ms *master) topicFor(op string, d message.Destination, by creator) (*topic, error) {
+	reg := &ms.registry
+	reg.mu.RLock()
+	t := reg.topics[d.Name]
+	if d.Kind == message.TempTopic {
+		t, _ = reg.temps[d].(*topic)
+	}
+	reg.mu.RUnlock()
+	if t != nil {
+		return t, nil
+	}
+	if d.Kind == message.TempTopic {
+		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
+	}
+	if by.user != "" {
+		ms.countCreators()
+	}
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return ms.topicLocked(op, d, by)
+}
+
+func (ms *master) newTopic(d message.Destination) *topic {
+	t := &topic{master: ms, dest: d, label: ms.trace.place(d, nil)}
+	t.policyCache.Store(ms.rules().bind(d))
+	t.resizeRetroactive()
+	return t
+}
+
+// topicLocked is topicFor while the registry's lock is held.
+func (ms *master) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
+	if t := ms.registry.topics[d.Name]; t != nil {
+		return t, nil
+	}
+	if err := ms.mayAdd(op, d); err != nil && !by.resumes {
+		return nil, err
+	}
+	taken, err := ms.chargeDestination(op, d, by)
+	if err != nil {
+		return nil, err
+	}
+	ms.limitUnusedTopics(d)
+	return ms.addTopic(d, taken), nil
+}
+
+// addTopic creates a topic. All subscriptions with a matching pattern join it. The registry's lock
+// is held.
+func (ms *master) addTopic(d message.Destination, taken charge) *topic {
+	reg := &ms.registry
+	d.Name = strings.Clone(d.Name) // the name may be a substring of a long comma-separated list
+	t := ms.newTopic(d)
+	t.lastUse.begin(ms.now())
+	t.charge, t.number = taken, reg.topicsCreated.Add(1)
+	reg.topics[d.Name] = t
+	reg.topicNames.add(d.Name)
+	reg.stored.add(t, ordinaryTopic)
+	reg.count(d, 1)
+	for s := range reg.watchers.candidates(d.Name) {
+		s.topicCreated(t)
+	}
+	ms.observe(Event{Kind: DestinationAdded, Destination: d})
+	return t
+}
+
+// members returns the sources that are not closed.
+func (a *subscriberSet) members() iter.Seq[*source] {
+	return func(yield func(*source) bool) {
+		for _, p := range a.parts {
+			for _, l := range p.sources {
+				if !l.closed.Load() && !yield(l) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// add adds a source to a set that is not published yet.
+func (a *subscriberSet) add(l *source) {
+	a.n++
+	a.unfiltered += l.unfiltered()
+	for i := range a.parts {
+		if p := &a.parts[i]; p.shard == l.box.shard {
+			p.sources = append(p.sources, l) // readers do not access elements beyond the length of their slice
+			return
+		}
+	}
+	a.parts = append(a.parts, shardSources{l.box.shard, []*source{l}})
+}
+
+// len returns the number of subscribers. a may be nil.
+func (a *subscriberSet) len() int {
+	if a == nil {
+		return 0
+	}
+	return a.n
+}
+
+// compact returns a copy of the set without closed sources. Lists without a closed source are
+// shared with the original.
+func (a *subscriberSet) compact() *subscriberSet {
+	next := &subscriberSet{n: a.n, unfiltered: a.unfiltered}
+	for _, p := range a.parts {
+		if p.sources = remaining(p.sources); len(p.sources) > 0 {
+			next.parts = append(next.parts, p)
+		}
+	}
+	return next
+}
+
+// remaining returns the sources that are not closed. It does not modify the list, which may have
+// concurrent readers.
+func remaining(sources []*source) []*source {
+	left := func(l *source) bool { return l.closed.Load() }
+	if !slices.ContainsFunc(sources, left) {
+		return sources
+	}
+	return slices.DeleteFunc(slices.Clone(sources), left)
+}
+
+// recipients returns the subscribers for a message, or nil if there are none. The result contains
+// no closed source.
+func (t *topic) recipients() *subscriberSet {
+	if hasWildcard(t.dest.Name) && !broker.IsAdvisory(t.dest) {
+		t.master.registry.mu.RLock()
+		defer t.master.registry.mu.RUnlock()
+		return t.overlappingSubscribers()
+	}
+	a := t.subscribers.Load()
+	if a == nil || a.closed == 0 {
+		return a
+	}
+	next := a.compact()
+	if len(next.parts) == 0 {
+		return nil
+	}
+	t.subscribers.CompareAndSwap(a, next)
+	return next
+}
+
+// drop removes an ending subscription from the topic's subscribers. Many subscriptions may end at
+// once, so the source stays in the list until the next message, or until half of the sources are
+// closed.
+func (t *topic) drop(l *source) {
+	l.closed.Store(true)
+	old := t.subscribers.Load()
+	if old == nil {
+		return
+	}
+	next := &subscriberSet{parts: old.parts, n: old.n - 1, closed: old.closed + 1, unfiltered: old.unfiltered - l.unfiltered()}
+	t.stats.consumers.Store(int64(next.n))
+	switch {
+	case next.n == 0:
+		next = nil
+	case next.closed > next.n:
+		next = next.compact()
+	}
+	t.subscribers.Store(next)
+}
+
+// consumers returns the consumers of a mailbox in the order of their arrival. The caller must not change the list.
+func (b *mailbox) consumers() []*source {
+	if b.closedSources.Load() > 0 {
+		b.sourcesMu.Lock()
+		b.compactSources()
+		b.sourcesMu.Unlock()
+	}
+	return b.allSources()
+}
+
+// allSources is like consumers, but may include closed sources.
+func (b *mailbox) allSources() []*source {
+	if sources := b.sources.Load(); sources != nil {
+		return *sources
+	}
+	return nil
+}
+
+// compactSources removes the closed sources. sourcesMu is held.
+func (b *mailbox) compactSources() {
+	next := remaining(b.allSources())
+	b.sources.Store(&next)
+	b.closedSources.Store(0)
+}
+
+func (b *mailbox) addConsumer(l *source) {
+	b.shard.master.retained.selectors.consumerAdded(l)
+	b.stats.consumers.Add(1)
+	l.countMatch(1)
+	b.sourcesMu.Lock()
+	defer b.sourcesMu.Unlock()
+	next := append(b.allSources(), l) // readers do not access elements beyond the length of their slice
+	b.sources.Store(&next)
+}
+
+func (b *mailbox) removeConsumer(l *source) {
+	b.shard.master.retained.selectors.consumerRemoved(l)
+	b.stats.consumers.Add(-1)
+	l.countMatch(-1)
+	b.sourcesMu.Lock()
+	defer b.sourcesMu.Unlock()
+	l.closed.Store(true)
+	if 2*int(b.closedSources.Add(1)) >= len(b.allSources()) {
+		b.compactSources()
+	}
+}
+
+// Clients that use a new topic name for each request would fill the memory with topics. The broker
+// therefore removes the least recently used topics that hold nothing but statistics. The next
+// message to a removed topic creates it again.
+
+const (
+	// idleTopicAge is how long a topic must have been unused before it is removed to stay below a limit.
+	idleTopicAge = time.Minute
+	// idleTopicScan is the shortest time between two searches for topics that have been unused for
+	// idleTopicAge.
+	idleTopicScan = time.Second
+)
+
+// topicEviction tracks when the next search for unused topics is due. The registry's lock guards
+// it.
+type topicEviction struct {
+	added    int   // weight of the topics that were created since the last search
+	restored int   // weight of the topics of earlier masters, until added includes it
+	scanned  int64 // time of the last search for idle topics, in milliseconds since 1970
+}
+
+// unused reports whether the topic can be removed without any effect on messages. Wildcard
+// subscriptions rejoin the topic when it is created again. The registry's lock is held.
+func (t *topic) unused() bool {
+	if t.declared.Load() || len(t.standby) > 0 || !t.master.registry.durables[t.dest.Name].empty() || !t.retroactive.Load().empty() {
+		return false
+	}
+	if a := t.subscribers.Load(); a != nil {
+		for l := range a.members() {
+			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool {
+				return p.Kind == t.dest.Kind && wildcard.IsPattern(p.Name) && Match(p.Name, t.dest.Name)
+			}) {
+				return false
+			}
+		}
+	}
+	return !t.master.wills.keeps(t.dest.Name)
+}
+
+// limitUnusedTopics enforces the limit on unused topics, and is called before a topic is created.
+// Each time the topics created since the last eviction add up to half of the limit, it evicts
+// unused topics until those that remain take at most half of the limit. The registry's write lock
+// is held.
+func (ms *master) limitUnusedTopics(next message.Destination) {
+	e, half := &ms.registry.eviction, ms.registry.resources.quotas.UnusedTopics/2
+	if e.restored > 0 && time.Since(ms.began) >= idleTopicAge { // until their clients return, all topics look unused
+		e.added, e.restored = e.added+max(e.restored-half, 0), 0
+	}
+	if e.added >= half {
+		e.added = 0
+		ms.evictTopics(half, ms.now())
+	}
+	e.added += topicWeight(next)
+}
+
+func topicWeight(d message.Destination) int {
+	return int(destinationCharge("", d).weight)
+}
+
+// evictIdleTopics frees capacity for a destination that a limit refuses. It reports whether it
+// removed a topic. The registry's write lock is held.
+func (ms *master) evictIdleTopics() bool {
+	e, now := &ms.registry.eviction, ms.now()
+	if since := now - e.scanned; since >= 0 && since < idleTopicScan.Milliseconds() {
+		return false
+	}
+	e.scanned = now
+	return ms.evictTopics(0, now-idleTopicAge.Milliseconds())
+}
+
+// evictTopics removes the unused topics whose last use was no later than the given time. It spares
+// the most recently used of them, up to a total weight of keep. It reports whether it removed any
+// topic.
+func (ms *master) evictTopics(keep int, before int64) (removed bool) {
+	type candidate struct {
+		*topic
+		used int64
+	}
+	var all []candidate
+	for _, t := range ms.registry.topics {
+		if used := t.lastUse.used.Load(); used <= before && t.unused() {
+			all = append(all, candidate{t, used})
+		}
+	}
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.used, a.used), cmp.Compare(b.number, a.number)) })
+	subs := map[*subscription]struct{}{}
+	for _, t := range all {
+		if keep -= topicWeight(t.dest); keep >= 0 || !t.lastUse.end(t.used) {
+			continue
+		}
+		for _, l := range t.listeners() { // the sources stay in the topic's subscriber list, so that they still receive a message that is being published
+			subs[l.sub] = struct{}{}
+		}
+		ms.registry.stored.noteEviction(t.topic)
+		ms.removeTopicLocked(t.topic)
+		removed = true
+	}
+	for s := range subs {
+		s.setTopics(slices.DeleteFunc(s.topics, func(t *topic) bool { return t.lastUse.ended() }))
+	}
+	return removed
+}

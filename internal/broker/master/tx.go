@@ -1,0 +1,617 @@
+package master
+
+import (
+	"cmp"
+	"errors"
+	"iter"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// A transaction is a Tx at the master.
+type transaction struct {
+	xid       *store.Xid // id of an XA branch; nil for a local transaction
+	c         *localConn
+	principal *broker.Principal // the connection's principal when the transaction began
+	tag       requestTag        // set by a relay before Commit
+	committed bool              // the commit has taken effect
+
+	mu    sync.Mutex
+	ended bool
+	err   error // set by Fail
+	sends []outgoing
+	acks  []*ackSet
+	bytes int64 // size of sends
+	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
+
+	abandoned bool     // the connection that began the transaction has closed
+	onEnd     []func() // see afterEnd
+}
+
+func (c *localConn) newTx(x *store.Xid) *transaction {
+	return &transaction{c: c, xid: x, principal: c.Principal.Load()}
+}
+
+// transactionOf returns nil if tx is nil.
+func transactionOf(tx broker.Tx) *transaction {
+	t, _ := tx.(*transaction)
+	return t
+}
+
+// public is the inverse of transactionOf.
+func (t *transaction) public() broker.Tx {
+	if t == nil {
+		return nil
+	}
+	return t
+}
+
+func (c *localConn) Begin() (broker.Tx, error) {
+	tx, err := c.begin()
+	return tx.public(), err
+}
+
+func (c *localConn) begin() (*transaction, error) {
+	if err := c.usable("begin"); err != nil {
+		return nil, err
+	}
+	tx := c.newTx(nil)
+	if !own(c, &c.mu.txs, tx) {
+		return nil, broker.ClosedError("begin")
+	}
+	return tx, nil
+}
+
+// send adds a message to the transaction. The extra bytes count only toward the limits of open transactions.
+func (t *transaction) send(s outgoing, extra int64, done func(error)) error {
+	t.mu.Lock()
+	if t.ended {
+		t.mu.Unlock()
+		return broker.Errorf(broker.KindNotFound, "send", "the transaction has already ended")
+	}
+	if t.err != nil {
+		t.mu.Unlock()
+		t.c.submit(&op{name: "send", done: done})
+		return nil
+	}
+	if err := t.reserve("send", s.size+extra); err != nil {
+		t.mu.Unlock()
+		return err
+	}
+	t.bytes, t.held = t.bytes+s.size, t.held+extra
+	s.boxes, s.stored, s.epoch = nil, 0, nil // the commit routes the message again, and the lists can be long
+	t.sends = append(t.sends, s)
+	t.mu.Unlock()
+	t.c.submit(&op{name: "send", done: done})
+	return nil
+}
+
+// sources returns the sources of the messages that t has acknowledged.
+func (t *transaction) sources() (all map[*source]struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.acks {
+		for _, d := range a.held {
+			put(&all, d.source, struct{}{})
+		}
+	}
+	return all
+}
+
+func (c *localConn) transactions() []*transaction {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.mu.txs))
+}
+
+// ackBytes is the charge for one acknowledgement in an open transaction.
+const ackBytes = 512
+
+func (ms *master) openTxLimit() int64 {
+	return limits.OpenTransactions(ms.cfg.Limits.Transaction, ms.share(limits.TransactionMemory))
+}
+
+// Transactions of up to 1/smallTxDivisor of openTxLimit may exceed it by 1/txReserveDivisor together.
+// Otherwise one large transaction would make all others fail.
+const smallTxDivisor, txReserveDivisor = 32, 8
+
+// reserveTxBytes charges bytes to the limit for all open transactions. total is the resulting size of their transaction.
+func (ms *master) reserveTxBytes(op string, bytes, total int64) error {
+	one, limit := ms.cfg.Limits.Transaction, ms.openTxLimit()
+	if total <= limit/smallTxDivisor {
+		limit += limit / txReserveDivisor
+	}
+	if sum := ms.openTxBytes.Add(bytes); sum > limit {
+		ms.openTxBytes.Add(-bytes)
+		return broker.Errorf(broker.KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
+			sum, limit, one)
+	}
+	return nil
+}
+
+// reserve charges bytes to the limits for this transaction and for all open transactions. mu is
+// held.
+func (t *transaction) reserve(op string, bytes int64) error {
+	if one := t.c.master.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
+		return broker.Errorf(broker.KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
+	}
+	return t.c.master.reserveTxBytes(op, bytes, t.bytes+t.held+bytes)
+}
+
+// settle adds the acknowledgements of a to the transaction, and submits o. The shards have already
+// been notified.
+func (t *transaction) settle(o *op, a *ackSet) {
+	t.mu.Lock()
+	switch bytes := int64(ackBytes*len(a.held) + len(a.outcome.Cause)); {
+	case t.ended:
+		o.err = broker.Errorf(broker.KindNotFound, o.name, "the transaction has already ended")
+	default: // even after Fail, because the acknowledgements take memory until the transaction ends
+		if o.err = t.reserve(o.name, bytes); o.err == nil {
+			t.held += bytes
+		}
+	}
+	if o.err == nil {
+		t.acks = append(t.acks, a)
+	}
+	t.mu.Unlock()
+	if o.err != nil {
+		a.undo(queue.Lost)
+		t.Fail(o.err)
+	}
+	t.c.submit(o)
+}
+
+func (t *transaction) Fail(err error) {
+	t.mu.Lock()
+	if t.err != nil || t.ended {
+		t.mu.Unlock()
+		return
+	}
+	t.err = err
+	bytes := t.bytes
+	t.sends, t.bytes = nil, 0
+	t.mu.Unlock()
+	t.c.master.openTxBytes.Add(-bytes)
+}
+
+// A txWork holds the sends and acknowledgements of a transaction that has ended or is prepared.
+type txWork struct {
+	unlogged int64 // memory of a prepared branch that countPrepared cannot see
+
+	sends []outgoing
+	acks  []*ackSet
+	bytes int64 // size of sends
+	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
+	err   error // set by Fail
+
+	admitted // set by admit
+
+	touched map[destinationUse]struct{} // destinations of a prepared branch; read-only
+}
+
+// take ends the transaction and returns its work. It reports false if the transaction had already
+// ended.
+func (t *transaction) take() (g txWork, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ended {
+		return g, false
+	}
+	t.ended = true
+	g = txWork{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
+	for _, fn := range t.onEnd {
+		fn()
+	}
+	t.sends, t.acks, t.onEnd = nil, nil, nil
+	return g, true
+}
+
+// undo reverts all acknowledgements of the transaction. The messages are requeued with the given
+// reason, unless their client redelivers them itself.
+func (g *txWork) undo(why queue.Reason) {
+	for _, a := range g.acks {
+		a.undo(why)
+	}
+}
+
+func (a *ackSet) undo(why queue.Reason) {
+	s := a.source.sub
+	if s.spec.Redelivers {
+		a.post(evResume, 0)
+	} else {
+		a.post(evReturn, why)
+	}
+	s.release(a, !s.spec.Redelivers)
+}
+
+func (t *transaction) Commit(done func(error)) {
+	c := t.c
+	g, ok := t.take()
+	if !ok {
+		c.submit(failedOp("commit", done, broker.Errorf(broker.KindNotFound, "commit", "the transaction has already ended")))
+		return
+	}
+	disown(c, &c.mu.txs, t)
+	t.forgetBranch()
+	defer c.master.openTxBytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
+	var rejected rejections
+	err := g.err
+	if err != nil {
+		err = &broker.Error{Kind: broker.KindTxRolledBack, Op: "commit", Detail: "a request in the transaction was refused", Err: err}
+	} else if rejected, err = g.rejections(c.master); err == nil {
+		err = t.admit(&g)
+	} else if errors.Is(err, broker.ErrUnknown) { // the term has ended, and an edge needs its deliveries to repeat the commit
+		c.submit(failedOp("commit", done, err))
+		return
+	}
+	if err != nil {
+		if c.Info().StopsAtLimit && broker.KindOf(err) == broker.KindResourceLimit {
+			c.limitRefusal.Store(new(err))
+		}
+		g.undo(queue.Lost)
+		c.submit(failedOp("commit", done, err))
+		return
+	}
+	defer g.leave()
+	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Lost) }}
+	sends := g.sends
+	b := g.log(c.master)
+	rejected.log(c.master, b)
+	for i := range sends {
+		if s := &sends[i]; s.logged() {
+			o.bytes += s.size
+		} else {
+			o.shardBytes += s.size
+		}
+	}
+	if t.tag.addTo(b); b.Len() == 0 {
+		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // without logged messages, no target can be missed
+		c.submitSends(o, requestTag{})
+		return
+	}
+	o.applied = func(o *op, res store.Result) error {
+		for i := range res.Ops {
+			if c := res.Ops[i].Code; c == store.NoStage || c == store.NoUpload {
+				return broker.Errorf(broker.KindTxRolledBack, "commit", "the store dropped the transaction before the commit: %v", c)
+			}
+		}
+		o.shardBytes = 0
+		rejected.applied(c.master, res)
+		return t.applyCommit(&g, res)
+	}
+	c.propose(o, b)
+}
+
+// log returns a batch with the admitted sends, followed by the acknowledgements.
+func (g *txWork) log(ms *master) *store.Batch {
+	b := new(store.Batch)
+	if g.bytes > largeTransaction {
+		b.Grow(int(g.bytes))
+	}
+	for i := range g.sends {
+		if s := &g.sends[i]; s.logged() {
+			s.log(ms, b)
+			if g.bytes > largeTransaction {
+				s.unload()
+			}
+		}
+	}
+	for _, a := range g.acks {
+		if a.outcome.Result == broker.Consumed {
+			a.remove(b)
+		}
+	}
+	return b
+}
+
+// largeTransaction is the size in bytes above which a commit releases the message bodies as soon as
+// they are in the batch.
+const largeTransaction = 1 << 20
+
+// unload releases the body of a logged message whose targets are all in the store. The body is read
+// again for delivery.
+func (s *outgoing) unload() {
+	if s.scheduled == nil && !s.publishesBody() {
+		s.dropBody()
+	}
+}
+
+// publishesBody reports whether publish needs the body.
+func (s *outgoing) publishesBody() bool {
+	return len(s.topics) > 0 || s.stored < len(s.boxes) || slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return b.policy().Advise.Delivery })
+}
+
+func (s *outgoing) dropBody() {
+	m := *s.msg
+	m.Body = nil
+	s.msg, s.missing = &m, s.bodySize()
+}
+
+// admit routes the transaction's messages and waits until flow control admits all of them. The
+// messages count as sent at the commit, so subscriptions that were created since the send receive
+// them. After success, the caller must release g.room and g.inFlight, and call g.leave.
+func (t *transaction) admit(g *txWork) (err error) {
+	sends, copies := g.sends, int64(0)
+	if len(sends) == 0 {
+		return nil // acknowledgements are never blocked, because they may free the space that senders wait for
+	}
+	if earlier := t.c.limitRefusal.Load(); earlier != nil {
+		return *earlier
+	}
+	if err := t.c.recheckRequest(t.principal, sends, nil); err != nil { // routing can create destinations
+		return err
+	}
+	for i := range sends {
+		s := &sends[i]
+		if s.scheduled == nil {
+			if err := t.c.master.route(t.c.Ctx, "commit", s, t.c); err != nil {
+				return err
+			}
+		}
+		t.c.master.avoidUsedNumber(s, true)
+		copies += s.copyBytes()
+		if err := t.c.master.checkCopies("commit", copies); err != nil { // before the lists of targets fill the memory
+			return err
+		}
+	}
+	t.c.admitting.Add(1)
+	defer t.c.admitting.Add(-1)
+	g.admitted, err = t.c.admit("commit", t.principal, sends, g.acks)
+	return err
+}
+
+// avoidUsedNumber gives a message a new identity if an earlier client has used its number. The store learns the number
+// of a prepared message only at its commit, and would then drop that message. Only a transaction looks up the stored
+// numbers, because it cannot repeat one of its sends as op.sendUnchecked does.
+func (ms *master) avoidUsedNumber(s *outgoing, transacted bool) {
+	p := &s.producer
+	if p.Name == "" || p.Forwarded {
+		return
+	}
+	if ms.branches.hasMessage(s.msg) || transacted && p.New && ms.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
+		s.producer, s.msg = broker.Producer{}, ms.asCopy(s.msg)
+	}
+}
+
+// applyCommit applies the effects of a commit: the arrivals in send order, and then the
+// settlements. Its error names a message that was lost because its queue was deleted just before
+// the commit.
+func (t *transaction) applyCommit(g *txWork, res store.Result) (missed error) {
+	t.committed = true
+	n := 0
+	for i := range g.sends {
+		s := &g.sends[i]
+		t.c.stats.enqueued.Add(1)
+		var out *store.Outcome
+		if s.logged() {
+			out = &res.Ops[n]
+			n++
+		}
+		if err := t.c.publish(s, out); err != nil && missed == nil {
+			missed = &broker.Error{Kind: broker.KindOf(err), Op: "commit", Detail: "the transaction is committed except for message " + s.msg.ID, Err: err}
+		}
+	}
+	outs := res.Ops[n:]
+	for _, a := range g.acks {
+		if a.outcome.Result == broker.Consumed {
+			outs = a.settled(a.outcome, outs)
+		} else {
+			a.notifyShards(a.outcome)
+		}
+		a.source.sub.release(a, true)
+	}
+	return missed
+}
+
+// rejectedPrefix starts the key of a rejection record.
+//
+// A shard dead-letters a rejected message only after the commit. The commit's batch therefore has a
+// record of the queueState, with the key "r<lane>/<seq>" and the escaped cause, from which the next
+// master completes the rejection. The record exists until the move has ended.
+const rejectedPrefix = "r"
+
+func rejectedKey(p queue.Place) string {
+	return rejectedPrefix + strings.TrimPrefix(delayKey(p), delayPrefix)
+}
+
+// A rejection is a stored message that a transaction rejects.
+type rejection struct {
+	d    *delivery
+	note *message.Message
+	op   int // index of the note in the batch
+}
+
+type rejections []rejection
+
+// rejections lists the rejected messages. It may block to create the store for their records.
+func (g *txWork) rejections(ms *master) (all rejections, err error) {
+	for _, a := range g.acks {
+		for _, d := range a.held {
+			if kind, _ := eventFor(a.outcome, d.source.box); kind == evReject && !d.entry.Volatile {
+				rec := stateRecord{queue: d.source.box.id, key: rejectedKey(d.entry.Place), value: url.QueryEscape(broker.Clip(cmp.Or(a.outcome.Cause, rejectedCause)))}
+				all = append(all, rejection{d: d, note: rec.note()})
+			}
+		}
+	}
+	if all != nil {
+		_, err = ms.retained.mailbox(ms.ctx, "commit")
+	}
+	return all, err
+}
+
+func (all rejections) log(ms *master, b *store.Batch) {
+	for i, x := range all {
+		box := x.d.source.box
+		b.SetCount(box.id, box.pos(x.d.entry), max(x.d.Count, 1)) // see restoreRejection
+		all[i].op = b.Len()
+		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: ms.retained.box.id}}, Header: x.note.AppendHeader(nil)})
+	}
+}
+
+func (all rejections) applied(ms *master, res store.Result) {
+	for _, x := range all {
+		if seqs := res.Ops[x.op].Seqs; len(seqs) > 0 {
+			ms.retained.state.load(x.note, store.Pos{Seq: seqs[0]})
+		}
+	}
+}
+
+// rejectedExpiry is the expiration of an entry with a rejection record. The machine thus passes the entry
+// to moveToDLQ instead of a consumer.
+const rejectedExpiry = 1
+
+// restoreRejection applies the stored record to a message that was read from the store. The loader calls it.
+func (b *mailbox) restoreRejection(e *queue.Entry) {
+	state := &b.shard.master.retained.state
+	if e.Count == 0 {
+		return
+	}
+	if cause, err := url.QueryUnescape(state.get(b.id, rejectedKey(e.Place))); err == nil && cause != "" {
+		e.Expires, e.Note = rejectedExpiry, cause
+	}
+}
+
+func (t *transaction) Rollback(done func(error)) {
+	g, ok := t.take()
+	t.c.master.openTxBytes.Add(-g.bytes - g.held)
+	if !ok {
+		t.c.submit(failedOp("rollback", done, broker.Errorf(broker.KindNotFound, "rollback", "the transaction has already ended")))
+		return
+	}
+	disown(t.c, &t.c.mu.txs, t)
+	if t.forgetBranch(); t.c.migrates() { // no consumer has failed
+		g.giveBack()
+	} else {
+		g.undo(queue.Failed)
+	}
+	t.c.submit(&op{name: "rollback", done: done})
+}
+
+// abandon rolls back a transaction whose connection has closed. If the transaction is an XA branch,
+// the branch becomes rollback-only, so that other connections that continue it get an error when
+// they try to prepare or commit it. The acknowledgements that those connections made in the branch
+// are reverted as in a rollback.
+func (t *transaction) abandon() {
+	t.mu.Lock()
+	t.abandoned, t.onEnd = true, nil
+	t.mu.Unlock()
+	g, ok := t.take()
+	if ok {
+		if t.xid != nil {
+			t.c.master.branches.markRollbackOnly(t.c.Sender(), *t.xid)
+		}
+		t.forgetBranch()
+	}
+	t.c.master.openTxBytes.Add(-g.bytes - g.held)
+	for _, a := range g.acks {
+		if a.source.sub.conn.is(t.c) {
+			a.giveBack()
+		} else {
+			a.undo(lostAck)
+		}
+	}
+}
+
+// giveBack requeues all messages that the transaction has acknowledged, even if their client would
+// redeliver them itself.
+func (g *txWork) giveBack() {
+	for _, a := range g.acks {
+		a.giveBack()
+	}
+}
+
+func (a *ackSet) giveBack() {
+	a.post(evReturn, queue.Lost)
+	a.source.sub.release(a, true)
+}
+
+// failedOp returns an op that completes with err in request order, without ending the connection.
+func failedOp(name string, done func(error), err error) *op {
+	return &op{name: name, done: done, err: err}
+}
+
+// orphanAcks tracks stored messages that an open transaction has acknowledged and whose consumer
+// has closed. Without a consumer, their queue can be deleted, which moves them to the bin and
+// discards the queue's machine. RestoreFromBin must not restore such messages, and orphanAcks is then
+// the only record that the commit will consume them.
+type orphanAcks struct {
+	sync.Mutex
+	all map[store.QueueID]map[store.Pos]struct{}
+
+	volatile map[*delivery]*mailbox // such non-persistent messages, which a deletion would destroy
+}
+
+// countVolatile returns how many non-persistent messages of box have an orphaned acknowledgement.
+func (l *orphanAcks) countVolatile(box *mailbox) (n int64) {
+	l.Lock()
+	defer l.Unlock()
+	for _, b := range l.volatile {
+		if b == box {
+			n++
+		}
+	}
+	return n
+}
+
+// add records the deliveries of list that a transaction has acknowledged.
+func (l *orphanAcks) add(list iter.Seq[*delivery]) {
+	l.Lock()
+	defer l.Unlock()
+	for d := range list {
+		if d.Tx() == nil || d.source == nil {
+			continue
+		}
+		if l.all == nil {
+			l.all, l.volatile = map[store.QueueID]map[store.Pos]struct{}{}, map[*delivery]*mailbox{}
+		}
+		box := d.source.box
+		if d.entry.Volatile {
+			l.volatile[d] = box
+			continue
+		}
+		if l.all[box.id] == nil {
+			l.all[box.id] = map[store.Pos]struct{}{}
+		}
+		l.all[box.id][box.pos(d.entry)] = struct{}{}
+	}
+}
+
+// remove deletes the deliveries of a transaction that has ended.
+func (l *orphanAcks) remove(list []*delivery) {
+	l.Lock()
+	defer l.Unlock()
+	for _, d := range list {
+		delete(l.volatile, d)
+		if d.source == nil || d.entry.Volatile { // a volatile message shares its position with a stored one
+			continue
+		}
+		box := d.source.box
+		delete(l.all[box.id], box.pos(d.entry))
+		if len(l.all[box.id]) == 0 {
+			delete(l.all, box.id)
+		}
+	}
+}
+
+// among returns the positions of the messages of list that have an orphaned acknowledgement in
+// queue q.
+func (l *orphanAcks) among(q store.QueueID, list []store.Stored) map[store.Pos]bool {
+	l.Lock()
+	defer l.Unlock()
+	found := map[store.Pos]bool{}
+	for i := range list {
+		if _, ok := l.all[q][list[i].Pos]; ok {
+			found[list[i].Pos] = true
+		}
+	}
+	return found
+}
