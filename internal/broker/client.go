@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/message"
@@ -34,12 +33,6 @@ type Client struct {
 func (c *Client) Init(host *Host, info ConnInfo, out Outlet) {
 	c.host, c.info, c.Outlet = host, info, out
 }
-
-// DiscardOutlet is the Outlet of a connection that has no client.
-type DiscardOutlet struct{}
-
-func (DiscardOutlet) Deliver(*Delivery) {}
-func (DiscardOutlet) Close(error)       {}
 
 func (c *Client) ID() string             { return c.info.ID }
 func (c *Client) Info() *ConnInfo        { return &c.info }
@@ -75,8 +68,8 @@ func (c *Client) OwnsSession(notes []string) bool {
 
 func (c *Client) ReadableTopics(pattern string) (parts []string) {
 	p, whole := c.Principal.Load(), access.Destination{Kind: access.Topic, Name: pattern}
-	if p == nil || strings.Contains(pattern, ",") || CheckName("subscribe", message.Destination{Kind: message.Topic, Name: pattern}) != nil ||
-		p.Guard.CheckAll(p.User, access.Read, whole) == nil {
+	isOnePattern := !strings.Contains(pattern, ",") && CheckName("subscribe", message.Destination{Kind: message.Topic, Name: pattern}) == nil
+	if p == nil || !isOnePattern || p.Guard.CheckAll(p.User, access.Read, whole) == nil {
 		return nil
 	}
 	for _, entry := range p.Guard.Permissions.Granted(p.User, access.Read, whole) {
@@ -145,67 +138,4 @@ func (c *Client) LogRefusal(m *message.Message, err error) {
 	if !OnlyTemporary(m.Destination) && c.host.ShouldLog(key) {
 		c.host.Logger.Warn("Message refused", "client", Clip(c.info.ClientID), "remote", c.info.Remote, "destination", Clip(m.Destination.String()), "error", err)
 	}
-}
-
-// ReplacePrincipal replaces the connection's principal if the access configuration has changed. It
-// reports whether the connection continues with a new one.
-func (c *Client) ReplacePrincipal() bool {
-	old := c.Principal.Load()
-	if old == nil || old.Final {
-		return false
-	}
-	guard := c.host.Access()
-	if guard == old.Guard {
-		return false
-	}
-	var id *access.Identity
-	if old.Record != "" { // the edge checks the credential again
-		id = guard.Resume(old.Record)
-	} else {
-		id = guard.Login.Again(old.User)
-	}
-	if id == nil {
-		// Requests that the protocol has already read must not use the old permissions.
-		c.Principal.Store(&Principal{Guard: guard.WithoutPermissions(), User: old.User, Final: true, Closing: true})
-		c.CloseUnauthorized(Errorf(KindSecurity, "", "User %s has to log in again.", old.User.User))
-		return false
-	}
-	if !c.Principal.CompareAndSwap(old, &Principal{Guard: guard, User: id, Record: old.Record}) {
-		return c.ReplacePrincipal()
-	}
-	return !c.closeIfExpired(time.Now())
-}
-
-// CloseUnauthorized closes a connection whose user has lost a required permission.
-func (c *Client) CloseUnauthorized(err error) {
-	c.host.Logger.Warn("Connection closed: its user's permissions have changed", "user", c.info.User, "remote", c.info.Remote, "error", err)
-	c.Fail(err)
-}
-
-// EndWithToken closes the connection when the token of its login expires.
-func (c *Client) EndWithToken() {
-	p := c.Principal.Load()
-	if p == nil {
-		return
-	}
-	at, _ := p.User.Expiry()
-	if at.IsZero() {
-		return
-	}
-	timer := time.AfterFunc(time.Until(at), func() { c.closeIfExpired(at) })
-	context.AfterFunc(c.Ctx, func() { timer.Stop() })
-}
-
-// closeIfExpired closes the connection if its token no longer admits it. A reload can change closeOnExpiry.
-func (c *Client) closeIfExpired(now time.Time) bool {
-	if c.info.OutlivesToken {
-		return false
-	}
-	p := c.Principal.Load()
-	err := p.checkToken(now)
-	if err != nil && !c.Ended.Load() {
-		c.host.Logger.Info("Connection closed: its token has expired", "user", p.User.User, "remote", c.info.Remote)
-		c.Fail(err)
-	}
-	return err != nil
 }

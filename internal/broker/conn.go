@@ -74,7 +74,7 @@ type Conn interface {
 	// PrepareDisconnect calls ExpectReconnect. On an edge, it also stops the deliveries that the client
 	// can receive on its next connection, and waits until the client has acknowledged the earlier ones.
 	// The wait ends early if the client makes no progress, and it uses at most half of the time that ctx
-	// has left. For the direct clients of a master, BeginHandover has already waited.
+	// has left. For the direct clients of a master, the handover has already waited.
 	PrepareDisconnect(ctx context.Context)
 }
 

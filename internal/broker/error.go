@@ -6,38 +6,6 @@ import (
 	"strings"
 )
 
-// A Kind classifies an Error. Each protocol maps kinds to its own error codes in one table.
-type Kind uint8
-
-// The kinds of an Error.
-const (
-	KindInternal           Kind = iota // a fault of the broker
-	KindInvalidDestination             // the destination does not exist, or does not support the operation
-	KindInvalidSelector                // the selector is invalid
-	KindInvalidClientID                // the client identifier is missing or in use
-	KindInvalidArgument                // the request is invalid
-	KindSecurity                       // authentication failed, or a permission is missing
-	KindResourceLimit                  // a configured limit was reached; Detail names it
-	KindInUse                          // another client has exclusive use of the object
-	KindNotFound                       // the delivery, subscription or transaction does not exist
-	KindTxRolledBack                   // the transaction was rolled back
-	KindNotMaster                      // the request was refused before it was logged, because this node is not the master
-	KindUnknown                        // the request may or may not be in the log; the connection closes without a response
-)
-
-var kindNames = [...]string{
-	"internal error", "invalid destination", "invalid selector", "invalid client id", "invalid argument",
-	"not allowed", "resource limit", "in use", "not found", "transaction rolled back", "not master", "unknown outcome",
-}
-
-// String returns a short description of the kind.
-func (k Kind) String() string {
-	if int(k) < len(kindNames) {
-		return kindNames[k]
-	}
-	return fmt.Sprintf("kind %d", uint8(k))
-}
-
 // An Error describes why a request to the broker failed.
 type Error struct {
 	Kind   Kind
@@ -74,6 +42,38 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Op == "" && t.Kind == e.Kind
 }
 
+// A Kind classifies an Error. Each protocol maps kinds to its own error codes in one table.
+type Kind uint8
+
+// The kinds of an Error.
+const (
+	KindInternal           Kind = iota // a fault of the broker
+	KindInvalidDestination             // the destination does not exist, or does not support the operation
+	KindInvalidSelector                // the selector is invalid
+	KindInvalidClientID                // the client identifier is missing or in use
+	KindInvalidArgument                // the request is invalid
+	KindSecurity                       // authentication failed, or a permission is missing
+	KindResourceLimit                  // a configured limit was reached; Detail names it
+	KindInUse                          // another client has exclusive use of the object
+	KindNotFound                       // the delivery, subscription or transaction does not exist
+	KindTxRolledBack                   // the transaction was rolled back
+	KindNotMaster                      // the request was refused before it was logged, because this node is not the master
+	KindUnknown                        // the request may or may not be in the log; the connection closes without a response
+)
+
+var kindNames = [...]string{
+	"internal error", "invalid destination", "invalid selector", "invalid client id", "invalid argument",
+	"not allowed", "resource limit", "in use", "not found", "transaction rolled back", "not master", "unknown outcome",
+}
+
+// String returns a short description of the kind.
+func (k Kind) String() string {
+	if int(k) < len(kindNames) {
+		return kindNames[k]
+	}
+	return fmt.Sprintf("kind %d", uint8(k))
+}
+
 // Sentinel errors for use with errors.Is.
 var (
 	// ErrUnknown means that the outcome of a request is unknown. It is never sent to a client. The
@@ -108,7 +108,7 @@ func EndsConnection(err error) bool {
 }
 
 // ClosedError is the error of a request on a connection that has ended, or whose context is done.
-// When the master stops, the context is done before usable reports an error.
+// When the master stops, the context is done before Client.Usable reports an error.
 func ClosedError(op string) error {
 	return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
 }

@@ -36,7 +36,8 @@ func (l *Login) Decide(refused error) {
 	})
 }
 
-// LogIn implements Broker.LogIn. The delay after a wrong password ends with ctx.
+// LogIn implements Broker.LogIn. The delay after a wrong password ends with ctx. Like Connect, it leaves Trusted and
+// AsOwner to its caller.
 func (h *Host) LogIn(ctx context.Context, info ConnInfo) (*Login, error) {
 	return h.authenticate(ctx, &info)
 }
@@ -99,33 +100,4 @@ func (h *Host) authenticate(ctx context.Context, info *ConnInfo) (*Login, error)
 	case <-ctx.Done():
 	}
 	return nil, &Error{Kind: KindSecurity, Detail: err.Error()}
-}
-
-// A Principal is an authenticated user together with the access configuration that authenticated
-// the user. A change of the configuration replaces the principal.
-type Principal struct {
-	Guard *access.Guard
-	User  *access.Identity
-
-	// AnyTopic lets a scheduled message create its topic. A topic that existed when the message
-	// was scheduled may have been evicted, or may date from a release that stored no topics.
-	AnyTopic bool
-
-	Record  string // set if an edge has authenticated the user; see access.Identity.Record
-	Final   bool   // AccessChanged does not refresh it: the principal serves one piece of deferred work, or its user was removed
-	Closing bool   // the connection is being closed, and its user may be able to log in again
-}
-
-// ErrTokenExpired is the cause of the error with which a connection ends when its token expires.
-var ErrTokenExpired = errors.New("the token has expired")
-
-// checkToken returns an error if the user has logged in with a token that must end the connection by now. p may be nil.
-func (p *Principal) checkToken(now time.Time) error {
-	if p == nil {
-		return nil
-	}
-	if at, closes := p.User.Expiry(); closes && !now.Before(at) {
-		return &Error{Kind: KindSecurity, Detail: "User " + p.User.User + " has to log in again", Err: ErrTokenExpired}
-	}
-	return nil
 }

@@ -68,8 +68,8 @@ func IsRequest(d message.Destination) bool {
 // quorate import keep their progress in these queues, and would duplicate messages if a record were lost. Wildcard
 // consumers, bridges, policy entries, composite queues and a forced delivery mode therefore do not apply to them.
 func IsMigrationQueue(d message.Destination) bool {
-	rest, ok := strings.CutPrefix(d.Name, "Quorate.Migration")
-	return ok && d.Kind == message.Queue && (rest == "" || rest[0] == '.')
+	const root = "Quorate.Migration"
+	return d.Kind == message.Queue && (d.Name == root || strings.HasPrefix(d.Name, root+"."))
 }
 
 // MigrationConnPrefix begins the connection ids of package migrate. It prevents mistakes, and is no

@@ -4,13 +4,89 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
 )
+
+// A Producer identifies a message for duplicate detection, so that a message that is resent after a
+// failover is stored once [M16]. The zero Producer disables the check.
+type Producer struct {
+	Name     string
+	Sequence uint64 // starts at 1
+
+	// New means that the protocol knows that the message was not sent before. If the sequence
+	// number is already in use, an earlier client with the same name used it, and the message is
+	// accepted.
+	New bool
+
+	// ID is for senders that do not number their messages. A message is a duplicate if one of the
+	// cluster's recent messages had the same ID and destination. The limit is MaxDuplicateID bytes.
+	ID string
+
+	// Forwarded marks a message from another broker, whose Name or ID includes its destination.
+	// Normally each user has separate duplicate detection. A forwarded message may arrive over
+	// several bridges with different logins, so its duplicate detection is shared among all users
+	// who may remove messages from the destination.
+	Forwarded bool
+
+	// Follows marks a forwarded message that was sent before the previous one to its destination was
+	// confirmed. If that one has found no space, this one is refused too, so that it cannot overtake the resend.
+	Follows bool
+
+	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. If its connection
+	// also consumes stored work, a small send waits longer for space: the client may have acknowledged the input of this result.
+	NoReply bool
+}
+
+// MaxDuplicateID is the maximum length of Producer.ID, in bytes.
+const MaxDuplicateID = 512
+
+// ProducerWindow is the number of most recent sequence numbers that are remembered for each
+// Producer name.
+const ProducerWindow = store.ProducerWindow
+
+// MovedFrom returns p for a forwarded message whose Name includes d, the destination that the
+// message had before a move. The user then needs the permission of Producer.Forwarded for d too.
+func (p Producer) MovedFrom(d message.Destination) Producer {
+	p.Name = "\x00" + d.String() + "\x00" + p.Name // in Name, because the relay format of edges is fixed
+	return p
+}
+
+// CutFirstDestination reverses MovedFrom. It returns to for a message that has not moved.
+func (p *Producer) CutFirstDestination(to message.Destination) message.Destination {
+	if rest, moved := strings.CutPrefix(p.Name, "\x00"); moved && p.Forwarded {
+		text, name, _ := strings.Cut(rest, "\x00")
+		if d, err := message.ParseDestination(text); err == nil && name != "" {
+			p.Name = name
+			return d
+		}
+	}
+	return to
+}
+
+// SenderLength is the length of the result of Conn.Sender.
+const SenderLength = 16
+
+// KeyOfUser returns a digest of a user and a key. All guests count as one user, because they choose their names.
+func KeyOfUser(id *access.Identity, key string) string {
+	user := ""
+	if id.Proven() {
+		user = id.User
+	}
+	return KeyIn(user, key)
+}
+
+// KeyIn returns a digest of a namespace and a key.
+func KeyIn(space, key string) string {
+	text := binary.AppendUvarint(make([]byte, 0, 256), uint64(len(space)))
+	sum := sha256.Sum256(append(append(text, space...), key...))
+	var encoded [24]byte
+	base64.RawURLEncoding.Encode(encoded[:], sum[:18])
+	return string(encoded[:])
+}
 
 // Producing is the part of a Conn that sends messages.
 type Producing interface {
@@ -51,140 +127,4 @@ type Producing interface {
 	// CountRefused records a message that the protocol confirms although the broker has not accepted
 	// it, because the protocol cannot report the refusal.
 	CountRefused(m *message.Message)
-}
-
-// A Producer identifies a message for duplicate detection, so that a message that is resent after a
-// failover is stored once [M16]. The zero Producer disables the check.
-type Producer struct {
-	Name     string
-	Sequence uint64 // starts at 1
-
-	// New means that the protocol knows that the message was not sent before. If the sequence
-	// number is already in use, an earlier client with the same name used it, and the message is
-	// accepted.
-	New bool
-
-	// ID is for senders that do not number their messages. A message is a duplicate if one of the
-	// cluster's recent messages had the same ID and destination. The limit is MaxDuplicateID bytes.
-	ID string
-
-	// Forwarded marks a message from another broker, whose Name or ID includes its destination.
-	// Normally each user has separate duplicate detection. A forwarded message may arrive over
-	// several bridges with different logins, so its duplicate detection is shared among all users
-	// who may remove messages from the destination.
-	Forwarded bool
-
-	// Follows marks a forwarded message that was sent before the previous one to its destination was
-	// confirmed. If that one has found no space, this one is refused too, so that it cannot overtake the resend.
-	Follows bool
-
-	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. If its connection
-	// also consumes stored work, a small send waits for resultTimeout: the client may have acknowledged the input of this result.
-	NoReply bool
-}
-
-// MaxDuplicateID is the maximum length of Producer.ID, in bytes.
-const MaxDuplicateID = 512
-
-// ProducerWindow is the number of most recent sequence numbers that are remembered for each
-// Producer name.
-const ProducerWindow = store.ProducerWindow
-
-// idParts describes the four numbers, from the last to the first.
-var idParts = [...]struct {
-	few  int64 // a value below few counts as small, which means that the preceding number may be the incremented one
-	last int64 // how many recent values of this number are remembered; after that, producer names are reused in rotation
-}{
-	{few: 8, last: 1 << 14},
-	{few: 4, last: 1 << 21},
-	{few: 4, last: 1 << 21},
-	{last: 1 << 21},
-}
-
-// Numbered returns the Producer for duplicate detection of a JMS message, from the connection id
-// and the three other numbers of the message id. Different messages never have the same name and
-// sequence number.
-func Numbered(connectionID string, session, producer, message int64) Producer {
-	factory, connection := cutNumber(connectionID)
-	numbers := [len(idParts)]int64{message, producer, session, connection}
-	i, small, unit := 0, int64(0), int64(1)
-	for i+1 < len(idParts) && numbers[i] < idParts[i].few && numbers[i+1] >= 0 {
-		small += numbers[i] * unit
-		unit *= idParts[i].few
-		i++
-	}
-	perName := ProducerWindow / unit // number of incremented values that share one name
-	turn, n := numbers[i]/perName, numbers[i]%perName
-	names := idParts[i].last / perName
-	return Producer{Name: numberedName(connectionID, factory, session, producer, i, turn%names), Sequence: uint64(turn/names*ProducerWindow + n*unit + small + 1)}
-}
-
-// numberedName returns the name for messages whose i-th number from the end is the incremented one.
-// The name consists of the id before that number, i, and the position in the rotation.
-func numberedName(connectionID, factory string, session, producer int64, i int, turn int64) string {
-	b := make([]byte, 0, 128) // on the stack
-	if i == len(idParts)-1 {
-		b = append(b, factory...)
-	} else {
-		b = append(b, connectionID...)
-	}
-	for _, number := range []int64{session, producer}[:max(2-i, 0)] {
-		b = strconv.AppendInt(append(b, ':'), number, 10)
-	}
-	b = strconv.AppendInt(append(b, '/'), int64(i), 10)
-	return string(strconv.AppendInt(append(b, '/'), turn, 10))
-}
-
-// cutNumber splits the trailing number from an id. n is -1 if the id does not end with a number.
-func cutNumber(id string) (before string, n int64) {
-	i := strings.LastIndexByte(id, ':')
-	digits := id[i+1:]
-	if i < 0 || digits == "" || digits[0] < '0' || digits[0] > '9' || digits[0] == '0' && digits != "0" {
-		return id, -1
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil {
-		return id, -1
-	}
-	return id[:i], n
-}
-
-// SenderLength is the length of the result of Sender.
-const SenderLength = 16
-
-// KeyOfUser returns a digest of a user and a key. All guests count as one user, because they choose their names.
-func KeyOfUser(id *access.Identity, key string) string {
-	user := ""
-	if id.Proven() {
-		user = id.User
-	}
-	return KeyIn(user, key)
-}
-
-// KeyIn returns a digest of a namespace and a key.
-func KeyIn(space, key string) string {
-	text := binary.AppendUvarint(make([]byte, 0, 256), uint64(len(space)))
-	sum := sha256.Sum256(append(append(text, space...), key...))
-	var encoded [24]byte
-	base64.RawURLEncoding.Encode(encoded[:], sum[:18])
-	return string(encoded[:])
-}
-
-// MovedFrom returns p for a forwarded message whose Name includes d, the destination that the
-// message had before a move. The user then needs the permission of Producer.Forwarded for d too.
-func (p Producer) MovedFrom(d message.Destination) Producer {
-	p.Name = "\x00" + d.String() + "\x00" + p.Name // in Name, because the relay format of edges is fixed
-	return p
-}
-
-// CutFirstDestination reverses MovedFrom. It returns to for a message that has not moved.
-func (p *Producer) CutFirstDestination(to message.Destination) message.Destination {
-	if rest, moved := strings.CutPrefix(p.Name, "\x00"); moved && p.Forwarded {
-		text, name, _ := strings.Cut(rest, "\x00")
-		if d, err := message.ParseDestination(text); err == nil && name != "" {
-			p.Name = name
-			return d
-		}
-	}
-	return to
 }

@@ -49,7 +49,10 @@ func (s *Spec) IsDurable() bool { return s.Durable || s.DurableName != "" }
 
 // TakesWork reports whether the acknowledgements of a consumer remove messages that could otherwise be redelivered.
 func (s *Spec) TakesWork() bool {
-	return !s.Browser && (s.Destination.HasKind(message.Queue) || s.IsDurable() || s.Group != "")
+	if s.Browser {
+		return false
+	}
+	return s.Destination.HasKind(message.Queue) || s.IsDurable() || s.Group != ""
 }
 
 // OutlivesDisconnect reports whether the pending messages of the subscription wait for the client's
@@ -60,33 +63,6 @@ func (s *Spec) OutlivesDisconnect(client *ConnInfo) bool {
 	}
 	hasOwnBacklog := s.Destination.HasKind(message.Topic, message.TempQueue, message.TempTopic)
 	return client.Resumes || s.IsDurable() || !hasOwnBacklog
-}
-
-// A shared subscription is stored under a client id with one of these prefixes. A non-durable
-// shared subscription ends with its last consumer.
-const (
-	SharedPrefix           = "$share/"
-	NonDurableSharedPrefix = "$share-live/"
-)
-
-// SharedBy returns the Spec.Group of a shared subscription that belongs to a client id. An empty
-// client means a global subscription. If lasts is false, the subscription is non-durable and ends
-// with its last consumer.
-func SharedBy(client string, lasts bool) string {
-	if lasts {
-		return SharedPrefix + client
-	}
-	return NonDurableSharedPrefix + client
-}
-
-// IsShared reports whether consumers share the messages of a durable subscription.
-func IsShared(s *store.Subscription) bool {
-	return strings.HasPrefix(s.Client, SharedPrefix) || IsNonDurableShared(s)
-}
-
-// IsNonDurableShared reports whether s is a shared subscription that ends with its last consumer. s may be nil.
-func IsNonDurableShared(s *store.Subscription) bool {
-	return s != nil && strings.HasPrefix(s.Client, NonDurableSharedPrefix)
 }
 
 // CheckFlow returns the error for a request for credit, which op names.
@@ -117,4 +93,31 @@ func (s *Spec) CheckPull(closed bool, prefetch int, pending bool) error {
 // NotOutstanding returns the error for a delivery that the subscription does not hold.
 func (s *Spec) NotOutstanding(op string) error {
 	return Errorf(KindNotFound, op, "the message is not outstanding on the subscription to %s", s.Destination)
+}
+
+// A shared subscription is stored under a client id with one of these prefixes. A non-durable
+// shared subscription ends with its last consumer.
+const (
+	SharedPrefix           = "$share/"
+	NonDurableSharedPrefix = "$share-live/"
+)
+
+// SharedBy returns the Spec.Group of a shared subscription that belongs to a client id. An empty
+// client means a global subscription. If lasts is false, the subscription is non-durable and ends
+// with its last consumer.
+func SharedBy(client string, lasts bool) string {
+	if lasts {
+		return SharedPrefix + client
+	}
+	return NonDurableSharedPrefix + client
+}
+
+// IsShared reports whether consumers share the messages of a durable subscription.
+func IsShared(s *store.Subscription) bool {
+	return strings.HasPrefix(s.Client, SharedPrefix) || IsNonDurableShared(s)
+}
+
+// IsNonDurableShared reports whether s is a shared subscription that ends with its last consumer. s may be nil.
+func IsNonDurableShared(s *store.Subscription) bool {
+	return s != nil && strings.HasPrefix(s.Client, NonDurableSharedPrefix)
 }

@@ -2,11 +2,29 @@ package broker
 
 import (
 	"errors"
-	"iter"
-	"maps"
 
 	"github.com/quorate/quorate/internal/storage/store"
 )
+
+// A Tx is a transaction. Its sends and acknowledgements take effect atomically at Commit. It is
+// rolled back if its connection closes. Acknowledged deliveries stay outstanding until the
+// transaction ends; see Spec.Redelivers for the effect of a rollback on them.
+type Tx interface {
+	// Fail makes the commit fail with err, and drops all sends of the transaction. Call it if a request
+	// in the transaction was refused and the client did not ask for a response.
+	Fail(err error)
+
+	// Commit commits the transaction. It may block like Send. done is called in request order. An error
+	// other than ErrUnknown means that the transaction was rolled back, with one exception: if a
+	// message's queue was deleted during the commit, the error names that message and the rest of the
+	// transaction is committed.
+	Commit(done func(error))
+
+	// Rollback discards the transaction's sends and reverts its acknowledgements. If a subscription has
+	// Spec.Redelivers, its deliveries become outstanding again. Otherwise they are requeued with the
+	// redelivered flag and one more failed delivery.
+	Rollback(done func(error))
+}
 
 // Transactions is the part of a Conn that begins transactions and ends XA branches.
 type Transactions interface {
@@ -59,26 +77,6 @@ type Transactions interface {
 	Branches() []store.Branch
 }
 
-// A Tx is a transaction. Its sends and acknowledgements take effect atomically at Commit. It is
-// rolled back if its connection closes. Acknowledged deliveries stay outstanding until the
-// transaction ends; see Spec.Redelivers for the effect of a rollback on them.
-type Tx interface {
-	// Fail makes the commit fail with err, and drops all sends of the transaction. Call it if a request
-	// in the transaction was refused and the client did not ask for a response.
-	Fail(err error)
-
-	// Commit commits the transaction. It may block like Send. done is called in request order. An error
-	// other than ErrUnknown means that the transaction was rolled back, with one exception: if a
-	// message's queue was deleted during the commit, the error names that message and the rest of the
-	// transaction is committed.
-	Commit(done func(error))
-
-	// Rollback discards the transaction's sends and reverts its acknowledgements. If a subscription has
-	// Spec.Redelivers, its deliveries become outstanding again. Otherwise they are requeued with the
-	// redelivered flag and one more failed delivery.
-	Rollback(done func(error))
-}
-
 // Errors for requests on an XA branch. Use errors.Is to test for them.
 var (
 	ErrNoBranch       = errors.New("the XA branch does not exist")
@@ -91,47 +89,3 @@ var (
 
 // ErrTorn means that an XA branch is rollback-only, because part of its work was lost.
 var ErrTorn = errors.New("part of the XA branch was lost when a connection closed")
-
-// MaxRollbackOnly limits the rollback-only branches of one user that are remembered until a client ends them.
-const MaxRollbackOnly = 10_000
-
-// A RollbackOnlySet holds the ids of branches that lost work before they were prepared. A client
-// that continues or restarts such a branch cannot know which work is missing.
-type RollbackOnlySet struct {
-	all  map[store.Xid]struct{}
-	last []store.Xid // ring buffer in order of insertion
-	next int
-}
-
-// Add adds a branch. In a full set, it replaces the oldest one.
-func (t *RollbackOnlySet) Add(x store.Xid) {
-	if _, known := t.all[x]; known {
-		return
-	}
-	if t.all == nil {
-		t.all = make(map[store.Xid]struct{})
-	}
-	if len(t.last) < MaxRollbackOnly {
-		t.last = append(t.last, x)
-	} else {
-		delete(t.all, t.last[t.next])
-		t.last[t.next] = x
-		t.next = (t.next + 1) % MaxRollbackOnly
-	}
-	t.all[x] = struct{}{}
-}
-
-// Has reports whether the set has a branch.
-func (t *RollbackOnlySet) Has(x store.Xid) bool {
-	_, ok := t.all[x]
-	return ok
-}
-
-// Len returns the number of branches.
-func (t *RollbackOnlySet) Len() int { return len(t.all) }
-
-// Delete removes a branch.
-func (t *RollbackOnlySet) Delete(x store.Xid) { delete(t.all, x) }
-
-// All returns the branches in no particular order.
-func (t *RollbackOnlySet) All() iter.Seq[store.Xid] { return maps.Keys(t.all) }

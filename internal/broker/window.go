@@ -21,10 +21,12 @@ type Window struct {
 	head                int
 	taken, staged, kept int // numbers of such deliveries in list[head:]
 	settled             uint64
-	upTo                struct {
+
+	// upTo is the last cumulative acknowledgement in a transaction. The next one starts behind it.
+	upTo struct {
 		tx Tx
 		id uint64
-	} // the last cumulative acknowledgement in a transaction
+	}
 }
 
 // A slot is the state of a Delivery in its Window.
@@ -179,7 +181,8 @@ func (w *Window) Take(span Span, tx Tx, each func(*Delivery)) (n int) {
 	return n
 }
 
-// Unstage detaches a delivery from its transaction. If settled is true, the delivery is taken.
+// Unstage detaches a delivery from its transaction. If settled is true, the delivery is taken, even if the window
+// has been closed.
 func (w *Window) Unstage(d *Delivery, settled bool) {
 	if !settled || w.upTo.tx == d.tx { // another transaction may have skipped this delivery
 		w.upTo.tx = nil

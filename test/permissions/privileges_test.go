@@ -103,7 +103,7 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 		case "Post":
 			return len(n.Args) == 2
 		case "internalConn", "newConn", "postAll":
-			return pkg == "master"
+			return pkg == "master" || pkg == "edge"
 		case "route", "routeFor":
 			return pkg == "master" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"
 		}

@@ -39,7 +39,7 @@ func (es *subscription) recordAssignment(d *delivery) {
 	}
 }
 
-// assignmentChanged handles a notice of reportAssignment.
+// assignmentChanged handles the master's notice that an assignment has changed.
 func (es *subscription) assignmentChanged(n *relaywire.Notice) {
 	es.ec.e.mu.Lock()
 	defer es.ec.e.mu.Unlock()

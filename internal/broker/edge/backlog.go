@@ -24,14 +24,19 @@ func (ec *connection) recordDiscarded(a *answer) {
 func (e *Edge) countLostSend(q *request, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if (q.Producer.NoReply || q.done == nil) && q.inTx == nil && !q.logged && (broker.EndsConnection(err) || q.ec.departing && broker.KindOf(err) == broker.KindResourceLimit) {
+	if q.inTx != nil || q.logged {
+		return
+	}
+	expectsNoReply := q.Producer.NoReply || q.done == nil
+	lostInDisconnect := broker.EndsConnection(err) || q.ec.departing && broker.KindOf(err) == broker.KindResourceLimit
+	if expectsNoReply && lostInDisconnect {
 		e.discarded.Add(1)
 	}
 }
 
 // Discarded returns the number of messages in temporary queues and non-durable subscriptions that planned disconnects
-// have discarded since ResetDiscarded. The number includes the sends that
-// were lost with their connection, if their client expected no reply.
+// have discarded since ResetDiscarded. The number includes the sends that were lost with their connection, if their
+// client expected no reply.
 func (e *Edge) Discarded() int64 { return max(e.discarded.Load(), 0) }
 
 // ResetDiscarded restarts the count of Discarded.

@@ -221,7 +221,7 @@ func (c *line) Retained(d message.Destination) iter.Seq2[broker.Retained, error]
 			}
 			for _, p := range page.Messages {
 				m, err := p.A.Decode()
-				if !yield(broker.Retained{m, p.B}, err) || err != nil {
+				if !yield(broker.Retained{Message: m, Recent: p.B}, err) || err != nil {
 					return
 				}
 			}
@@ -233,14 +233,14 @@ func (c *line) Retained(d message.Destination) iter.Seq2[broker.Retained, error]
 // retainedPage gets the next retained messages. Both nodes copy an answer several times, so the connections of an
 // edge take turns for large bodies. A turn never waits for a client.
 func (c *line) retainedPage(names []string, last store.Pos) (relaywire.RetainedPage, error) {
-	page, err := c.ask(relaywire.CallRetainedPage, relaywire.RetainedRequest{names, last, budget.Free})
+	page, err := c.ask(relaywire.CallRetainedPage, relaywire.RetainedRequest{Names: names, Last: last, MaxBody: budget.Free})
 	if err == nil && page.Read == 0 {
 		turn := c.Budget().Hold(budget.Relay, c.Ctx.Done())
 		defer turn.Release()
 		if turn.Resize(math.MaxInt) != nil {
 			return page, broker.ErrConnectionClosed
 		}
-		page, err = c.ask(relaywire.CallRetainedPage, relaywire.RetainedRequest{names[:1], last, relaywire.AnyBody})
+		page, err = c.ask(relaywire.CallRetainedPage, relaywire.RetainedRequest{Names: names[:1], Last: last, MaxBody: relaywire.AnyBody})
 	}
 	for _, p := range page.Messages {
 		if p.A != nil {

@@ -17,7 +17,7 @@ type callbacks struct {
 	running bool // the goroutine ends when the queue is empty
 }
 
-// An callback is a delivery, the answer to a request, or a function.
+// A callback is a delivery, the answer to a request, or a function.
 type callback struct {
 	delivery *delivery
 	request  *request

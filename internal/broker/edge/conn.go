@@ -10,10 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// releaseTimeout limits how long Close and Leave wait until the master has released the client id.
-const releaseTimeout = 2 * time.Second
-
-// An connection is the state of a connection on an edge. Edge.mu guards it.
+// A connection is the state of a connection on an edge. Edge.mu guards it.
 type connection struct {
 	e      *Edge
 	main   *line
@@ -29,7 +26,7 @@ type connection struct {
 	expected    bool // ExpectReconnect was called
 	departing   bool // the client is being disconnected; see PrepareDisconnect
 	dismissed   bool // see dismiss
-	replaced    bool // see replacedConn
+	replaced    bool // see relaywire.ReplacedConn
 	targeted    bool // SendTo was called
 	outOfSpace  bool // a limit has refused a forwarded message
 	worker      bool // see relaywire.FlagWorker
@@ -54,7 +51,7 @@ type connection struct {
 	accepting map[uint64]struct{} // hashes of the destinations to which the last send was accepted
 }
 
-// An line is a request queue of a connection on an edge. Conn documents its exported methods.
+// A line is a request queue of a connection on an edge. broker.Conn documents its exported methods.
 type line struct {
 	*broker.Client
 	ec     *connection
@@ -117,7 +114,7 @@ func (e *Edge) connect(info broker.ConnInfo, p *broker.Principal, out broker.Out
 	ec, outcome := c.ec, make(chan error, 1)
 	q := c.request(relaywire.CallConnect, ec.login)
 	q.done = func(err error) { outcome <- err }
-	q.update = func(a *answer) { ec.loginAnswered(a) }
+	q.update = ec.loginAnswered
 	e.submit(q)
 	select {
 	case err = <-outcome:
@@ -179,6 +176,9 @@ func (c *line) After(done func(error)) {
 	c.echo(relaywire.FlagOrdered, nil, done)
 }
 
+// releaseTimeout limits how long Close and Leave wait until the master has released the client id.
+const releaseTimeout = 2 * time.Second
+
 // Close waits briefly for the master, so that the client id is free when the client reconnects.
 func (c *line) Close() {
 	ec, e := c.ec, c.ec.e
@@ -191,7 +191,7 @@ func (c *line) Close() {
 		return
 	}
 	ec.closing = true
-	q := ec.main.request(relaywire.CallClose, relaywire.ConnEnd{c.Dropped.Load()})
+	q := ec.main.request(relaywire.CallClose, relaywire.ConnEnd{Dropped: c.Dropped.Load()})
 	q.update = func(a *answer) {
 		ec.recordDiscarded(a)
 		ec.gone = true
@@ -204,7 +204,7 @@ func (c *line) Leave() {
 	ec := c.ec
 	ec.e.mu.Lock()
 	ec.leaving = true
-	q := ec.main.request(relaywire.CallLeave, relaywire.ConnEnd{c.Dropped.Load()})
+	q := ec.main.request(relaywire.CallLeave, relaywire.ConnEnd{Dropped: c.Dropped.Load()})
 	q.update = func(*answer) { ec.left() }
 	ec.release(q)
 }
@@ -243,14 +243,6 @@ func (ec *connection) drain() {
 		}
 		c.start(relaywire.CallDrained, ended, nil)
 	}()
-}
-
-// put adds an entry to a map that may be nil.
-func put[K comparable, V any](m *map[K]V, k K, v V) {
-	if *m == nil {
-		*m = map[K]V{}
-	}
-	(*m)[k] = v
 }
 
 func (c *line) TempDestination(kind message.Kind, name string) (message.Destination, error) {

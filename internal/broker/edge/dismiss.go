@@ -1,10 +1,8 @@
 package edge
 
 import (
-	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/relaywire"
@@ -119,8 +117,10 @@ func (ec *connection) abandonBranches() (found bool) {
 func (ec *connection) backlogLost(es *subscription) {
 	ec.e.later(func() {
 		out, watches := ec.main.Outlet.(broker.BacklogWatcher)
-		if es != nil && (broker.IsAdvisory(es.spec.Destination) || watches && !out.NeedsBacklog(es)) {
-			return
+		switch {
+		case es == nil:
+		case broker.IsAdvisory(es.spec.Destination), watches && !out.NeedsBacklog(es):
+			return // the subscription may lose messages
 		}
 		ec.e.mu.Lock()
 		defer ec.e.mu.Unlock()
@@ -142,69 +142,4 @@ func (ec *connection) backlogLost(es *subscription) {
 func (q *request) failsAgain() bool {
 	return q.onSub.spec.Redelivers && !q.onSub.ended &&
 		slices.ContainsFunc(q.held, func(d *delivery) bool { return d.origin.Lost && !d.origin.Has(relaywire.DeliveryVolatile) })
-}
-
-const (
-	// departingTimeout limits the wait for the acknowledgements of a client, and departingQuiet ends that
-	// wait if none has arrived for this long.
-	departingTimeout = 2 * time.Second
-	departingQuiet   = 500 * time.Millisecond
-	departingPoll    = 2 * time.Millisecond
-)
-
-func (c *line) PrepareDisconnect(ctx context.Context) {
-	c.ExpectReconnect()
-	limit := departingTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	stopped := make(chan struct{})
-	q := c.request(relaywire.CallStopDeliveries, relaywire.None{})
-	q.update = c.ec.recordDiscarded
-	q.done = func(error) { close(stopped) } // after an error, the connection has ended
-	c.ec.e.mu.Lock()
-	c.ec.departing = true
-	c.ec.e.submit(q)
-	select {
-	case <-stopped:
-		c.ec.awaitSettled(ctx)
-	case <-ctx.Done():
-	}
-}
-
-// awaitSettled waits until the stopped subscriptions have no outstanding deliveries.
-func (ec *connection) awaitSettled(ctx context.Context) {
-	poll := time.NewTicker(departingPoll)
-	defer poll.Stop()
-	for last, moved := -1, time.Now(); ; {
-		n := ec.unsettled()
-		if n != last {
-			last, moved = n, time.Now()
-		}
-		if n == 0 || time.Since(moved) >= departingQuiet {
-			return
-		}
-		select {
-		case <-poll.C:
-		case <-ec.main.Ctx.Done():
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// unsettled counts the outstanding deliveries of the stopped subscriptions. It includes those that
-// open transactions have acknowledged.
-func (ec *connection) unsettled() (n int) {
-	ec.e.mu.Lock()
-	defer ec.e.mu.Unlock()
-	for _, es := range ec.subs {
-		if es.spec.OutlivesDisconnect(ec.main.Info()) {
-			n += es.Counts().Unsettled
-		}
-	}
-	return n
 }

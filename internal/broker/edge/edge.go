@@ -316,3 +316,11 @@ func (e *Edge) connections() (all []*line) {
 func newSession() uint64 {
 	return relaywire.FirstSession + rand.Uint64N(store.MaxTagOwner-relaywire.FirstSession)
 }
+
+// put adds an entry to a map that may be nil.
+func put[K comparable, V any](m *map[K]V, k K, v V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[k] = v
+}

@@ -10,10 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// termRecordTimeout is how long an edge waits until its own log has the term record of a master.
-const termRecordTimeout = relaywire.GateTimeout + time.Second
-
-// An logState is the state that an edge derives from its node's log. test/models/resume.pml checks the rules.
+// A logState is the state that an edge derives from its node's log. test/models/resume.pml checks the rules.
 type logState struct {
 	master   uint64 // MasterID in the latest term record; 0 if it has none or is unknown
 	admitted bool   // that master has admitted the session
@@ -110,6 +107,9 @@ func (q *request) succeeded(outcomes []store.Outcome) bool {
 	return true
 }
 
+// termRecordTimeout is how long an edge waits until its own log has the term record of a master.
+const termRecordTimeout = relaywire.GateTimeout + time.Second
+
 // awaitTermRecordOn is like awaitTermRecord, but also ends with the stream, so that the edge reaches
 // the next master in time. A master writes nothing between its first frame and the edge's.
 func (e *Edge) awaitTermRecordOn(ctx context.Context, in *relaywire.StreamReader, master uint64) error {
@@ -127,7 +127,8 @@ func (e *Edge) awaitTermRecord(ctx context.Context, master uint64) error {
 	defer timeout.Stop()
 	for {
 		e.mu.Lock()
-		if e.log.master == master || e.lastMaster == 0 || len(e.conns) == 0 || e.log.dropped {
+		nothingToResume := e.lastMaster == 0 || len(e.conns) == 0 || e.log.dropped
+		if e.log.master == master || nothingToResume {
 			e.mu.Unlock()
 			return nil
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/relaywire"
 )
 
-// An request is a request that the edge keeps until the master has answered it.
+// A request is a request that the edge keeps until the master has answered it.
 type request struct {
 	relaywire.Request
 	ec    *connection
@@ -27,7 +27,7 @@ type request struct {
 
 	// Guarded by Edge.mu.
 	once     bool    // a repetition could have another effect
-	owned    bool    // see whileOwner
+	owned    bool    // see relaywire.CallRule.Owned
 	sent     bool    // a master may have executed the request
 	repeated bool    // a master before the current one may have executed the request
 	logged   bool    // the log has the request's tag
@@ -89,11 +89,11 @@ func (e *Edge) report(ec *connection, q relaywire.Request) {
 // forget removes a request. mu is held.
 func (e *Edge) forget(q *request) {
 	delete(e.requests, q.Number)
-	if line := q.from; q.bytes > 0 {
+	if c := q.from; q.bytes > 0 {
 		e.sendBytes -= q.bytes
-		if line.sendBytes -= q.bytes; line.space != nil {
-			close(line.space)
-			line.space = nil
+		if c.sendBytes -= q.bytes; c.space != nil {
+			close(c.space)
+			c.space = nil
 		}
 	}
 	if len(e.requests) == 0 && e.idle != nil {
@@ -152,7 +152,7 @@ func (q *request) accepted() {
 	q.started = nil
 }
 
-// complete runs the callbacks of a request; see edgeCallbacks.
+// complete runs the callbacks of a request; see callbacks.
 func (q *request) complete(a *answer) {
 	switch {
 	case q.result != nil:

@@ -9,25 +9,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/relaywire"
 )
 
-// handedOver handles the end of a planned transfer. The master has answered every send and
-// settlement that it has executed, so the edge repeats the others in full at the next master. The
-// master had started the requests in canceled, so a deletion among them may have taken effect.
-func (e *Edge) handedOver(canceled []uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.out, e.inTransfer = nil, true
-	for _, q := range e.requests {
-		q.sent = q.repeated || q.once && slices.Contains(canceled, q.Number)
-	}
-}
-
-// InTransfer reports whether the last master has handed over, and no other master has admitted the edge yet.
-func (e *Edge) InTransfer() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.inTransfer
-}
-
 // resume sends the state of the edge to a new master, followed by the open transactions and the
 // unanswered requests. The node's log has that master's term record.
 func (e *Edge) resume(masterID uint64, stream net.Conn, out *relaywire.StreamWriter) {
@@ -96,11 +77,13 @@ func (e *Edge) resolveRequests() map[string][]*connection {
 	}
 	requests, laterLogged, mayHaveLeft := e.unanswered(), map[*line]bool{}, map[*connection]bool{}
 	for _, q := range requests {
-		mayHaveLeft[q.ec] = mayHaveLeft[q.ec] || q.ec.closing || q.ec.released || q.sent && q.releasesClientID()
+		mayHaveReleased := q.sent && q.releasesClientID()
+		if q.ec.closing || q.ec.released || mayHaveReleased {
+			mayHaveLeft[q.ec] = true
+		}
 	}
 	for _, q := range slices.Backward(requests) { // a commit is resolved before the requests of its transaction
-		line := q.from
-		switch known := q.resolve(laterLogged[line], mayHaveLeft[q.ec]); {
+		switch known := q.resolve(laterLogged[q.from], mayHaveLeft[q.ec]); {
 		case q.ec.gone: // the master has closed the connection, and had not completed this request
 			reasons[q.ec] = "it is closed"
 		case q.hidden && q.sent && !q.logged: // it may not have taken effect, so no later request may
@@ -114,7 +97,7 @@ func (e *Edge) resolveRequests() map[string][]*connection {
 			}
 			q.ec.dismiss(whyInDoubt)
 		}
-		laterLogged[line] = laterLogged[line] || q.logged && q.Has(relaywire.FlagOrdered)
+		laterLogged[q.from] = laterLogged[q.from] || q.logged && q.Has(relaywire.FlagOrdered)
 	}
 	byReason := map[string][]*connection{}
 	for ec, reason := range reasons {
@@ -131,13 +114,13 @@ func (q *request) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 	case q.outcome != nil:
 	case q.unclear, q.once && q.sent:
 		return false
-	case q.inTx != nil && (q.inTx.void || q.inTx.acksOnly && q.Kind == relaywire.RequestSend):
+	case q.inTx != nil && q.inTx.omits(q):
 		q.outcome = new(answer)
 	case q.inTx != nil && q.inTx.xid != nil: // the branch has ended, and the next master reuses its number
 		q.outcome = &answer{err: broker.Errorf(broker.KindNotFound, "request", "the transaction has already ended")}
 	case q.Kind == relaywire.RequestSend && q.inTx == nil, q.Kind == relaywire.RequestCommit:
 		switch {
-		case q.logged, q.sent && !q.Has(relaywire.FlagTracked) && (q.inTx == nil || q.inTx.failure == nil): // a non-persistent message is sent at most once
+		case q.logged, q.countsAsSent():
 			if !q.logged && q.inTx != nil && q.inTx.repeatOnlyAcks() {
 				break
 			}
@@ -152,10 +135,32 @@ func (q *request) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 		q.outcome = &answer{err: broker.ErrConnectionClosed}
 	case q.Kind == relaywire.RequestSettle && q.sent && broker.Result(q.Args[0]) == broker.Retrying:
 		q.outcome = new(answer)
-	case q.Kind == relaywire.RequestSettle && q.inTx == nil && len(q.held) > 0 && q.ec.subs[q.Sub] == nil:
+	case q.settlesWithoutConsumer():
 		return false // the answer to Leave has overtaken it; without its subscription, it would succeed and remove nothing
 	}
 	return true
+}
+
+// omits reports whether a request of the transaction need not be repeated.
+func (t *transaction) omits(q *request) bool {
+	return t.void || t.acksOnly && q.Kind == relaywire.RequestSend
+}
+
+// countsAsSent reports whether a send or commit that leaves no tag may have taken effect. The edge confirms it, because
+// a non-persistent message is sent at most once.
+func (q *request) countsAsSent() bool {
+	if !q.sent || q.Has(relaywire.FlagTracked) {
+		return false
+	}
+	return q.inTx == nil || q.inTx.failure == nil
+}
+
+// settlesWithoutConsumer reports whether q is a settlement outside a transaction, whose subscription the edge has forgotten.
+func (q *request) settlesWithoutConsumer() bool {
+	if q.Kind != relaywire.RequestSettle || q.inTx != nil {
+		return false
+	}
+	return len(q.held) > 0 && q.ec.subs[q.Sub] == nil
 }
 
 func (q *request) releasesClientID() bool {
@@ -225,4 +230,23 @@ func (ec *connection) repeatState() {
 // outlivesConsumer reports whether a message of a settlement can be delivered to another consumer.
 func (q *request) outlivesConsumer() bool {
 	return slices.ContainsFunc(q.held, func(d *delivery) bool { return d.origin.Queue != 0 || !d.Destination.Kind.IsTopic() })
+}
+
+// handedOver handles the end of a planned transfer. The master has answered every send and
+// settlement that it has executed, so the edge repeats the others in full at the next master. The
+// master had started the requests in canceled, so a deletion among them may have taken effect.
+func (e *Edge) handedOver(canceled []uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.out, e.inTransfer = nil, true
+	for _, q := range e.requests {
+		q.sent = q.repeated || q.once && slices.Contains(canceled, q.Number)
+	}
+}
+
+// InTransfer reports whether the last master has handed over, and no other master has admitted the edge yet.
+func (e *Edge) InTransfer() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.inTransfer
 }

@@ -7,7 +7,7 @@ import "github.com/quorate/quorate/internal/broker/relaywire"
 // sends, and dismisses it. The socket stays open meanwhile, so that the client's next connection
 // cannot overtake those sends. Any other request closes the socket without a response.
 
-// An salvageState is the state of such a connection. Edge.mu guards it.
+// A salvageState is the state of such a connection. Edge.mu guards it.
 type salvageState struct {
 	cause error
 	gap   bool // a send was left out, and later ones must not overtake the client's resend
@@ -47,10 +47,12 @@ func (e *Edge) salvage(reason string) (others []*connection) {
 // consumers may have them by now. No send may follow a will, which any master may have published.
 func (ec *connection) canSalvage() bool {
 	switch {
-	case !ec.established || ec.ended || ec.login.Via != "" || ec.hadWill:
+	case !ec.established || ec.ended:
+		return false
+	case ec.login.Via != "" || ec.hadWill:
 		return false
 	case ec.closing, ec.leaving && ec.departing:
-		return !ec.departing && !ec.login.Resumes && !(ec.login.Steal && ec.login.ClientID != "")
+		return !ec.mayHaveContinued()
 	}
 	for _, es := range ec.subs {
 		if es.suspended > 0 {
@@ -58,6 +60,12 @@ func (ec *connection) canSalvage() bool {
 		}
 	}
 	return ec.unwritten == 0
+}
+
+// mayHaveContinued reports whether a client that has disconnected may have continued on another connection.
+func (ec *connection) mayHaveContinued() bool {
+	takesOverClientID := ec.login.Steal && ec.login.ClientID != ""
+	return ec.departing || ec.login.Resumes || takesOverClientID
 }
 
 // isPlainSend reports whether q is a send that is neither in a transaction nor addressed to a
@@ -78,12 +86,13 @@ func (q *request) isOpenSend() bool {
 	case q.outcome != nil:
 		return q.outcome.err != nil
 	}
-	return q.unclear || !q.logged && (!q.sent || q.Has(relaywire.FlagTracked))
+	return q.unclear || !q.logged && !q.countsAsSent()
 }
 
 // isSalvageable reports whether an open send has reached no master, and needs no state of its connection.
 func (q *request) isSalvageable() bool {
-	return !q.sent && q.outcome == nil && q.Sub == 0 && q.Value == nil
+	needsState := q.Sub != 0 || q.Value != nil // of SendTo or SendOnce
+	return !q.sent && q.outcome == nil && !needsState
 }
 
 // filter turns a request that must not be executed into an echo of the error.

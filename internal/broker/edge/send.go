@@ -37,12 +37,9 @@ func (c *line) send(q *request, m *message.Message, tx *transaction, done func(e
 	}
 	ec, e := c.ec, c.ec.e
 	q.Message, q.done, q.bytes = m, done, m.Size()+sendOverhead
-	// Another connection may prepare an XA branch at any time, and a protocol may let a transaction
-	// continue without a message to a temporary destination. The protocol holds the memory of a large
-	// message only during this call. Only the caller can fail the transaction of a refused request.
 	isRequest := q.Sub == 0 && e.isRequest(m)
-	waitsInTx := tx != nil && (tx.xid != nil || m.Destination.HasKind(message.TempQueue, message.TempTopic) || isRequest)
-	waits := q.bytes > lineWindow || waitsInTx
+	isLarge := q.bytes > lineWindow // the protocol holds the memory of a large message only during this call
+	waits := isLarge || tx != nil && tx.awaitsSend(m, isRequest)
 	if isRequest {
 		tx = nil // the master executes it at once, so the replay of the transaction must not repeat it
 	}
@@ -98,6 +95,13 @@ func (c *line) send(q *request, m *message.Message, tx *transaction, done func(e
 	return <-started
 }
 
+// awaitsSend reports whether a send in the transaction must wait until the master has accepted it. Another connection
+// may prepare an XA branch at any time, and a protocol may let a transaction continue without a message to a temporary
+// destination. Only the caller can fail the transaction of a refused request to the broker.
+func (t *transaction) awaitsSend(m *message.Message, isRequest bool) bool {
+	return t.xid != nil || m.Destination.HasKind(message.TempQueue, message.TempTopic) || isRequest
+}
+
 // isWorker reports whether the connection has ever consumed stored work. The next master may see none of its
 // consumers. Edge.mu is held.
 func (ec *connection) isWorker() bool {
@@ -143,7 +147,7 @@ func (c *line) windowFull(n int) <-chan struct{} {
 // isRequest reports whether a message is a request to the broker itself. Its confirmation promises
 // its effect, even if the message is non-persistent.
 func (e *Edge) isRequest(m *message.Message) bool {
-	to := e.host.Dotted(m.Destination, func(message.Destination) bool { return false })
+	to := e.host.Dotted(m.Destination, func(message.Destination) bool { return false }) // only the master knows the stored names
 	return e.host.ManagesJobs(to) || !m.ReplyTo.IsZero() && e.host.AnswersStatistics(to)
 }
 

@@ -30,7 +30,7 @@ type subscription struct {
 	assignments map[relaywire.QueueRef]*relaywire.Assignment
 }
 
-// An flow is the latest call of Flow or Pull.
+// A flow is the latest call of Flow or Pull.
 type flow struct {
 	number   uint64
 	left     int   // credit that no delivery has used

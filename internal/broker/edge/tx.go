@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// An transaction is the state of a transaction on an edge. Edge.mu guards it.
+// A transaction is the state of a transaction on an edge. Edge.mu guards it.
 //
 // The edge keeps the requests that the master has accepted, and repeats them at the next master.
 // The master's limits on transactions therefore also bound the edge's memory.

@@ -10,7 +10,7 @@ import (
 
 // The master holds the will of a relayed connection. The edge keeps a copy for the next master.
 
-// An savedWill is the state of a connection's will on an edge. Edge.mu guards it.
+// A savedWill is the state of a connection's will on an edge. Edge.mu guards it.
 type savedWill struct {
 	saved   *relaywire.Will // nil unless a master has accepted the will
 	revoked bool

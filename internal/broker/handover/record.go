@@ -250,7 +250,7 @@ func (r *recordReader) will() *Will {
 	return c
 }
 
-// Decode decodes the result of encode. It refuses a record that was written only in part.
+// Decode decodes the result of Encode. It refuses a record that was written only in part.
 func Decode(b []byte) (*Record, error) {
 	r := &recordReader{varint.Reader{B: b}}
 	if v := r.Uvarint(); v != version && !r.Bad {

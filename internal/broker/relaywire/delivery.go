@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -35,8 +36,8 @@ const (
 	DeliveryRetained    // the master keeps the message in memory until it is acknowledged
 	DeliveryElsewhere   // the destination differs from that of the message, and is in the frame
 	DeliveryEvent       // the message is an advisory, and its event is in the frame
-	DeliveryCounted     // in a claim: Delivery.counted
-	DeliveryKept        // in a claim: Delivery.kept
+	DeliveryCounted     // in a claim: the delivery has the result Retrying
+	DeliveryKept        // in a claim: the delivery has the result Kept
 	DeliveryWeak        // in a claim: the previous master may have requeued the message
 	DeliveryGrouped     // the consumer owns the message's group, until a message closes it
 	DeliveryExclusive   // the consumer is the active exclusive consumer of the queue
@@ -121,4 +122,34 @@ func (d *Delivery) Decode(payload []byte, keep func([]byte) []byte) (err error) 
 		d.Identity = IdentityOf(d.Message)
 	}
 	return nil
+}
+
+// AppendDelivery appends the fields of a delivery frame. The body of the message follows them. size is
+// the number of bytes that count against the connection's budget.
+func AppendDelivery(b []byte, conn, sub uint64, d *broker.Delivery, size int64, o Origin) []byte {
+	o.Delay = d.RedeliveryDelay
+	o.Flags |= FlagIf(d.First, DeliveryFirst) | FlagIf(d.Redelivered, DeliveryRedelivered) | FlagIf(d.Inherited, DeliveryInherited) |
+		FlagIf(d.End, DeliveryEnd) | FlagIf(d.Pinned, DeliveryPinned) | FlagIf(d.AsSent, DeliveryAsSent)
+	w := Delivery{Origin: o, Conn: conn, Sub: sub, ID: d.ID, Count: d.Count, Size: size, Destination: d.Destination, Message: d.Message}
+	if !d.End {
+		if event, _ := d.Message.Attached.(*broker.Advisory); event != nil {
+			w.Event = encodeEvent(event, d.Message.Body)
+		}
+	}
+	return w.AppendFields(b)
+}
+
+// DecodeDelivery reads a delivery frame into d, and returns the frame for its other fields. keep makes a part
+// of the payload permanent.
+func DecodeDelivery(d *broker.Delivery, payload []byte, keep func([]byte) []byte) (w Delivery, err error) {
+	if err := w.Decode(payload, keep); err != nil {
+		return w, err
+	}
+	d.ID, d.Count, d.Destination, d.Message, d.RedeliveryDelay = w.ID, w.Count, w.Destination, w.Message, w.Delay
+	d.First, d.Redelivered, d.Inherited = w.Has(DeliveryFirst), w.Has(DeliveryRedelivered), w.Has(DeliveryInherited)
+	d.End, d.Pinned, d.AsSent = w.Has(DeliveryEnd), w.Has(DeliveryPinned), w.Has(DeliveryAsSent)
+	if !d.End && w.Has(DeliveryEvent) {
+		d.Message.Attached, err = decodeEvent(w.Event, d.Message.Body)
+	}
+	return w, err
 }

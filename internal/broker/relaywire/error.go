@@ -7,6 +7,16 @@ import (
 	"github.com/quorate/quorate/internal/broker/session"
 )
 
+// An Error is an error on a relay stream. It keeps the kind, the text, and the sentinel that a
+// protocol may test for.
+type Error struct {
+	Kind     uint8
+	Op       string `cbor:",omitempty"`
+	Detail   string `cbor:",omitempty"`
+	Cause    string `cbor:",omitempty"`
+	Sentinel string `cbor:",omitempty"` // the name of a sentinel error
+}
+
 // sentinels has the errors that keep their identity on a relay stream.
 var sentinels = map[string]error{
 	"no branch": broker.ErrNoBranch, "not prepared": broker.ErrNotPrepared, "prepared": broker.ErrPrepared, "forced": broker.ErrForced,

@@ -2,24 +2,10 @@ package relaywire
 
 import (
 	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
-
-// A Login describes a client that an edge has authenticated.
-type Login struct {
-	ID, Protocol, ClientID, User, Remote, Via string
-	Record                                    string // see access.Identity.Record; empty if the edge has no access control
-	DuplexName, DuplexURL, Cluster            string `cbor:",omitempty"`
-	Relays                                    bool   `cbor:",omitempty"`
-	MessageTTL                                int    `cbor:",omitempty"`
-	FormerID, FormerClientID                  string `cbor:",omitempty"` // of a connection whose sends outlive it
-	Steal, Resumes                            bool
-	StopsAtLimit                              bool
-	Drainer                                   bool // the Outlet is a Drainer
-	Aborter                                   bool // the Outlet is an Aborter
-	MaxConsumers, MaxProducers                int
-}
 
 // A SavedConn is the state that an edge sends to a new master for one connection.
 type SavedConn struct {
@@ -51,10 +37,24 @@ type SavedSub struct {
 	Assignments []Assignment `cbor:",omitempty"`
 }
 
+// A SavedSpec is a Spec with the current prefetch.
+type SavedSpec struct {
+	broker.Spec
+	InitialPrefetch *int `cbor:",omitempty"` // the subscription's own Spec.Prefetch, if it differs
+}
+
 // A QueueRef identifies a stored queue by its ID, or a temporary queue by its name.
 type QueueRef struct {
 	ID   uint64 `cbor:",omitempty"`
 	Temp string `cbor:",omitempty"`
+}
+
+// NewQueueRef identifies the queue with the given ID, or the temporary queue dest if id is 0.
+func NewQueueRef(id uint64, dest message.Destination) QueueRef {
+	if id != 0 {
+		return QueueRef{ID: id}
+	}
+	return QueueRef{Temp: dest.Name}
 }
 
 // An Assignment is what one queue has decided about one consumer.

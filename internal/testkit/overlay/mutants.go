@@ -108,7 +108,7 @@ var Mutants = []Mutant{
 
 	// Each of these mutants reverts the fix of a real fault.
 	{"overtaking", "pipelined sends overtake one that a limit has refused (00e3593a)",
-		never("internal/broker/relaywire/convert.go", "l.StopsAtLimit && broker.KindOf(err) == broker.KindResourceLimit")},
+		never("internal/broker/relaywire/login.go", "l.StopsAtLimit && broker.KindOf(err) == broker.KindResourceLimit")},
 	{"uninformed", "a handover ends before the edges have read its last frame (ab3fb55e)",
 		before("internal/broker/master/relay.go", "select { // an edge that learns", "select { case <-rl.out.Flushed(): case <-ctx.Done(): case <-rl.ctx.Done(): }; return")},
 	{"hurried", "the next connection of a dismissed client overtakes its last sends (c9028303)",
