@@ -64,14 +64,6 @@ func IsRequest(d message.Destination) bool {
 	return slices.ContainsFunc([]string{JobDestination, DestinationStatistics, BrokerStatistics, SubscriptionStatistics}, hasPrefix)
 }
 
-// IsMigrationQueue reports whether d is Quorate.Migration or a queue below that name. quorate migrate and
-// quorate import keep their progress in these queues, and would duplicate messages if a record were lost. Wildcard
-// consumers, bridges, policy entries, composite queues and a forced delivery mode therefore do not apply to them.
-func IsMigrationQueue(d message.Destination) bool {
-	const root = "Quorate.Migration"
-	return d.Kind == message.Queue && (d.Name == root || strings.HasPrefix(d.Name, root+"."))
-}
-
 // MigrationConnPrefix begins the connection ids of package migrate. It prevents mistakes, and is no
 // permission.
 const MigrationConnPrefix = "ID:quorate-migrate-"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 )
@@ -69,7 +69,7 @@ func printBalance(out io.Writer, b *console.Balance) error {
 // reasonRows returns a row for each reason, including reasons that only a later version knows.
 func reasonRows(prefix string, counts map[string]uint64) (rows [][]string) {
 	descriptions := map[string]string{}
-	for r := range master.Reasons() {
+	for r := range ledger.Reasons() {
 		descriptions[r.String()] = r.Description()
 	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
@@ -87,7 +87,7 @@ func unusualCounts(b *console.Balance) string {
 	var parts []string
 	for _, counts := range []map[string]uint64{b.Exits, b.NotEnqueued} {
 		for _, name := range slices.Sorted(maps.Keys(counts)) {
-			if name != master.ReasonAcknowledged.String() {
+			if name != ledger.Acknowledged.String() {
 				parts = append(parts, name+"="+count(counts[name]))
 			}
 		}

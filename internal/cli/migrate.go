@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/migrate"
 )
 
@@ -210,7 +210,7 @@ func (m *migration) matches(destination string) bool {
 	destKind, name, _ := strings.Cut(destination, "://")
 	matches := func(pattern string) bool {
 		kind, p := splitName(pattern)
-		return (kind == destKind || kind == "" && destKind == "queue") && master.Match(p, name)
+		return (kind == destKind || kind == "" && destKind == "queue") && wildcard.Match(p, name)
 	}
 	excludes := func(pattern string) bool { // also as a list, and as a literal name such as queue/orders
 		return matches(pattern) || slices.ContainsFunc(strings.Split(pattern, ","), matches) || matches("queue://"+pattern)

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 func queueCommand() *cobra.Command {
@@ -107,7 +107,7 @@ Each row ends with the counts of all outcomes other than "acknowledged", such as
 			err := l.api(c.Context(), http.MethodGet, []string{"destinations"}, nil, nil, &list)
 			list = slices.DeleteFunc(list, func(d console.Destination) bool {
 				destKind, name, _ := strings.Cut(d.Name, "://")
-				return kind != "" && kind != destKind || !master.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
+				return kind != "" && kind != destKind || !wildcard.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
 			})
 			return list, func(out io.Writer) error { return printDestinations(out, list) }, err
 		})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -270,9 +271,9 @@ func TestBatchFromTwoConnectionsCommitsItsCurrentPart(t *testing.T) {
 }
 
 func TestConsumerBatchExceedsThePrefetchOfAPolicy(t *testing.T) {
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.QueuePrefetch = 10
-	n := solo.Start(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}})
+	n := solo.Start(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	must(t, "producer", "--brokerUrl", url, "--count", "20")
 	output := must(t, "consumer", "--brokerUrl", url, "--count", "20", "--ackMode", transacted, "--batchSize", "20", "--prefetch", "1000", "--timeout", "20s")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -38,9 +39,9 @@ func TestFilterDivertsOneMessage(t *testing.T) {
 func TestDestinationThatKeepsOnlySomeMessages(t *testing.T) {
 	for i := range 4 {
 		unmatched, noScheduler := i&1 != 0, i&2 != 0
-		rule := master.Composite{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Unmatched: unmatched,
-			Forward: []master.Forward{{Destination: message.Topics("t"), Selector: "JMSXDeliveryCount > 1"}}}
-		from := start(t, master.Config{Name: "old", NoScheduler: noScheduler, Virtual: master.Virtual{Composites: []master.Composite{rule}}})
+		rule := policy.Composite{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Unmatched: unmatched,
+			Forward: []policy.Forward{{Destination: message.Topics("t"), Selector: "JMSXDeliveryCount > 1"}}}
+		from := start(t, master.Config{Name: "old", NoScheduler: noScheduler, Virtual: policy.Virtual{Composites: []policy.Composite{rule}}})
 		to := start(t, master.Config{Name: "new"})
 		from.fill(queue("q"), 1)
 		left := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left
@@ -67,7 +68,7 @@ func TestDeadLettersLimitTheProbes(t *testing.T) {
 
 // A message without a probe can match a filter, or the selector of a virtual topic's queue.
 func TestSampledRouteIncludesTheWholeReach(t *testing.T) {
-	rules := master.Virtual{Topics: []master.VirtualTopic{master.DefaultVirtualTopic()}, Composites: []master.Composite{forwarding("q", "rare", "VirtualTopic.t")}}
+	rules := policy.Virtual{Topics: []policy.VirtualTopic{policy.DefaultVirtualTopic()}, Composites: []policy.Composite{forwarding("q", "rare", "VirtualTopic.t")}}
 	const copies = "Consumer.A.VirtualTopic.t"
 	for _, known := range []bool{true, false} {
 		from, to := start(t, master.Config{Name: "old", Virtual: rules}), start(t, master.Config{Name: "new"})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -256,7 +257,7 @@ func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
 		"selector of the user": {Client: "c", Name: "s", Topic: "t", Selector: "JMSXUserID = 'ann'"},
 		"selector of the mode": {Client: "c", Name: "s", Topic: "t", Selector: "JMSDeliveryMode = 'NON_PERSISTENT'"},
 	} {
-		to := start(t, master.Config{Virtual: master.Virtual{Composites: []master.Composite{forwarding("q", "", "t")}}})
+		to := start(t, master.Config{Virtual: policy.Virtual{Composites: []policy.Composite{forwarding("q", "", "t")}}})
 		if target.Queue != "" {
 			to.consume(target.Queue, "JMSXUserID = 'ann'")
 		}
@@ -279,7 +280,7 @@ func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
 func TestSelectorCacheIgnoresTheCommands(t *testing.T) {
 	const name, own = "Consumer.A.VirtualTopic.t", "region = 'eu'"
 	cfg := master.Config{Name: "old", SelectorCache: master.SelectorCache{Enabled: true}}
-	cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
+	cfg.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 	cfg.Virtual.Topics[0].SelectorAware = true
 	b := start(t, cfg)
 	b.consumeAll(b.client(""), &wire.ConsumerInfo{Destination: queue(name), Selector: own})
@@ -297,9 +298,9 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 	for _, name := range []string{"exclusive", "no priorities", "group", "long selector"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := master.DefaultPolicy()
+			p := policy.Default()
 			p.UseConsumerPriority = name != "no priorities"
-			to, ctx := start(t, master.Config{Name: "new", Policies: master.Policies{Default: &master.Entry{Policy: p}}}), testContext(t)
+			to, ctx := start(t, master.Config{Name: "new", Policies: policy.Set{Default: &policy.Entry{Policy: p}}}), testContext(t)
 			app, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("w"), PrefetchSize: 9, Exclusive: name == "exclusive"})
 			if err != nil {
 				t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
@@ -397,9 +398,9 @@ func TestTornBranchImportsItsAcknowledgedMessageOnce(t *testing.T) {
 // The first import is refused because an application is connected. The second must complete the branch.
 func TestRepeatedBranchInAPriorityQueue(t *testing.T) {
 	t.Parallel()
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.Prioritized = true
-	to := start(t, master.Config{Name: "new", Policies: master.Policies{Entries: []master.Entry{{Pattern: "w", Policy: p}}}})
+	to := start(t, master.Config{Name: "new", Policies: policy.Set{Entries: []policy.Entry{{Pattern: "w", Policy: p}}}})
 	high := text(queue("w"), "high")
 	high.Priority = 9
 	stores := ackAndSend(wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"})

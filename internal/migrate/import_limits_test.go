@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -155,9 +156,9 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 		messages, bytes int64
 		problem         string
 	}{{2, 0, "maxQueueMessages of 2"}, {0, 25_000, "maxQueueBytes of 25000"}, {3, 40_000, ""}} {
-		p := master.DefaultPolicy()
-		p.Overflow, p.QueueMessages, p.QueueBytes = master.OverflowDropOldest, c.messages, c.bytes
-		cfg := master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}}
+		p := policy.Default()
+		p.Overflow, p.QueueMessages, p.QueueBytes = policy.OverflowDropOldest, c.messages, c.bytes
+		cfg := master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}}
 		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(10_000, 10_000, 10_000)}
 		for range 3 { // the ledger outgrows the limit, which must not apply to it
 			results, err := migrate.Import(t.Context(), o)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 )
@@ -164,9 +165,9 @@ func TestJobBecomesDueDuringMove(t *testing.T) {
 // The delivery of a daily job waits for space in its queue, which the migration then empties.
 func TestOverdueDeliveryOfRepeatingJobArrives(t *testing.T) {
 	t.Parallel()
-	full := master.DefaultPolicy()
+	full := policy.Default()
 	full.QueueMessages = 1
-	from := start(t, master.Config{Name: "old", Policies: master.Policies{Entries: []master.Entry{{Pattern: "q", Policy: full}}}})
+	from := start(t, master.Config{Name: "old", Policies: policy.Set{Entries: []policy.Entry{{Pattern: "q", Policy: full}}}})
 	to := start(t, master.Config{Name: "new"})
 	from.send(text(queue("q"), "0"))
 	from.send(text(queue("q"), "1", wire.Property{Name: propDelay, Value: int64(1)},
@@ -323,7 +324,7 @@ func runUntilWarning(t *testing.T, o Options, warning string) {
 // timestamps and sets a short time to live.
 func TestStampingBroker(t *testing.T) {
 	from := start(t, master.Config{Name: "old"})
-	to := start(t, master.Config{Name: "new", Stamp: master.Stamp{On: true, ZeroTTL: time.Millisecond}})
+	to := start(t, master.Config{Name: "new", Stamp: policy.Stamp{On: true, ZeroTTL: time.Millisecond}})
 	o := Options{From: from.Broker, To: to.Broker}
 	from.fill(queue("q"), 10)
 	if !runUntilKilled(t, o, "sent", 1) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -128,7 +129,7 @@ func TestRollbackKeepsBacklogAfterChangedQoS(t *testing.T) {
 	for name, virtual := range map[string]bool{"t.a": false, "VirtualTopic.t.a": true} {
 		for history, want := range map[[3]byte]int{{1, 1, 2}: 0, {2, 2, 1}: 0, {1, 1, 0}: 0, {1, 2, 1}: 1, {2, 2, 2}: 1} {
 			cfg := master.Config{Name: "old"}
-			cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
+			cfg.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 			from, to, moved := start(t, cfg), start(t, master.Config{Name: "new"}), 0
 			for _, qos := range history {
 				from.subscribeMQTT(virtual, qos)
@@ -295,7 +296,7 @@ var sessionTargets = []struct {
 
 func startWithVirtualTopics(t *testing.T, name string) *testBroker {
 	cfg := master.Config{Name: name}
-	cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
+	cfg.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 	return start(t, cfg)
 }
 

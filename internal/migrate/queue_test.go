@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -77,10 +78,10 @@ func TestStoredSchedulerRequestStays(t *testing.T) {
 // The command's consumer awaits no dispatch delay, and attracts no messages from a virtual topic or through a bridge.
 func TestSourceConsumerIsNoApplication(t *testing.T) {
 	const name = "Consumer.A.VirtualTopic.t"
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.TimeBeforeDispatch = time.Hour
-	cfg := master.Config{Name: "old", Policies: master.Policies{Default: &master.Entry{Policy: p}}}
-	cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
+	cfg := master.Config{Name: "old", Policies: policy.Set{Default: &policy.Entry{Policy: p}}}
+	cfg.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 	cfg.Virtual.Topics[0].SelectorAware = true
 	from, to := start(t, cfg), start(t, master.Config{Name: "new"})
 	from.fill(queue(name), 1)

@@ -7,20 +7,21 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
 
-func forwarding(queue, filter, topic string) master.Composite {
-	return master.Composite{Destination: message.Destination{Kind: message.Queue, Name: queue}, Forward: []master.Forward{{Destination: message.Topics(topic), Selector: filter}}}
+func forwarding(queue, filter, topic string) policy.Composite {
+	return policy.Composite{Destination: message.Destination{Kind: message.Queue, Name: queue}, Forward: []policy.Forward{{Destination: message.Topics(topic), Selector: filter}}}
 }
 
 func TestReachFollowsEveryRule(t *testing.T) {
 	t.Parallel()
 	long := "JMSXUserID = '" + strings.Repeat("é", 5000) + "'"
-	from, to := start(t, master.Config{}), start(t, master.Config{Virtual: master.Virtual{Mirror: &master.Mirror{Prefix: "VirtualTopic.Mirror."},
-		Composites: []master.Composite{forwarding("in.a", "FALSE", "VirtualTopic.t"), forwarding("Consumer.A.VirtualTopic.t", long, "end")}}})
+	from, to := start(t, master.Config{}), start(t, master.Config{Virtual: policy.Virtual{Mirror: &policy.Mirror{Prefix: "VirtualTopic.Mirror."},
+		Composites: []policy.Composite{forwarding("in.a", "FALSE", "VirtualTopic.t"), forwarding("Consumer.A.VirtualTopic.t", long, "end")}}})
 	m := &mover{opt: &Options{}, from: from.client(""), to: to.client("")}
 	for name, filters := range map[string]int{"in.a": 1, "in.*": 1, "q,topic://VirtualTopic.t": 1, "q": 0} {
 		r, err := m.reachOf(testContext(t), queue(name))
@@ -37,7 +38,7 @@ func TestReachFollowsEveryRule(t *testing.T) {
 
 func TestJobStaysForAFilterOfAChangedHeader(t *testing.T) {
 	t.Parallel()
-	rules := master.Virtual{Composites: []master.Composite{forwarding("in", "JMSDeliveryMode = 'NON_PERSISTENT'", "t")}}
+	rules := policy.Virtual{Composites: []policy.Composite{forwarding("in", "JMSDeliveryMode = 'NON_PERSISTENT'", "t")}}
 	from, to := start(t, master.Config{Name: "old", Virtual: rules}), start(t, master.Config{Name: "new"})
 	from.send(scheduledOrder(queue("in")), scheduledOrder(queue("q")))
 	if left := move(t, Options{From: from.Broker, To: to.asActiveMQ("new")}).Left; len(to.jobs()) != 1 || !strings.Contains(fmt.Sprint(left), "filteredDestination") {
@@ -55,7 +56,7 @@ func TestJobStaysForAFilterOfAChangedHeader(t *testing.T) {
 
 func TestJobStaysForASubscriptionBehindAFilter(t *testing.T) {
 	t.Parallel()
-	rules := master.Virtual{Composites: []master.Composite{forwarding("in", "JMSExpiration = 0", "t")}}
+	rules := policy.Virtual{Composites: []policy.Composite{forwarding("in", "JMSExpiration = 0", "t")}}
 	for _, onlyNew := range []bool{false, true} {
 		from, to := start(t, master.Config{Name: "old", Virtual: rules}), start(t, master.Config{Name: "new"})
 		at, info := from, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -33,7 +34,7 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		{noCache: true, imported: true, reason: "unknown"},
 	} {
 		cfg := master.Config{Name: "old", SelectorCache: master.SelectorCache{Enabled: !c.noCache}}
-		cfg.Virtual.Topics = []master.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: !c.plain}}
+		cfg.Virtual.Topics = []policy.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: !c.plain}}
 		from, to := start(t, cfg), start(t, master.Config{Name: "new"})
 		subscribe := func(at *testBroker, selectors []string) *connection {
 			conn := at.client("")
@@ -77,7 +78,7 @@ func (s *testBroker) consume(q, selector string) {
 func TestEachSelectorAwareQueueNeedsItsOwnConsumer(t *testing.T) {
 	t.Parallel()
 	cfg := master.Config{Name: "old", SelectorCache: master.SelectorCache{Enabled: true}}
-	cfg.Virtual.Topics = []master.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: true}}
+	cfg.Virtual.Topics = []policy.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: true}}
 	from, to := start(t, cfg), start(t, master.Config{Name: "new"})
 	from.send(text(queue("Group.A.orders"), "a"), text(queue("Group.B.orders"), "b"), scheduledOrder(topic("orders")))
 	to.consume("Group.A.orders", "")

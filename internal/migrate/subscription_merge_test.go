@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -124,9 +125,9 @@ func TestRollbackKeepsAHiddenBacklog(t *testing.T) {
 		"may get a copy":           {selector: "other IS NULL", consumed: true, allowCopies: true, pending: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			policy := master.DefaultPolicy()
-			policy.RedeliveryDelay = time.Hour
-			from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
+			settings := policy.Default()
+			settings.RedeliveryDelay = time.Hour
+			from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Policies: policy.Set{Default: &policy.Entry{Policy: settings}}})
 			to.hideMessage(&Subscription{Client: "c", Name: "s", Topic: "t", Selector: c.selector})
 			from.selected("c", c.selector)
 			from.selected("d", "")

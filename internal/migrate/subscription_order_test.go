@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -42,9 +43,9 @@ func TestRollbackOfSubscriptionsWithDifferentBacklogs(t *testing.T) {
 // startWithPriorities is like startBrokers for a move to ActiveMQ. At the old broker, only the
 // subscriptions of the topic t.a deliver higher priorities first.
 func startWithPriorities(t *testing.T) (from, to *testBroker, o Options) {
-	policy := master.DefaultPolicy()
-	policy.Prioritized = true
-	from = start(t, master.Config{Name: "old", Policies: master.Policies{Entries: []master.Entry{{Pattern: "t.a", Policy: policy}, {Pattern: "t.>", Policy: master.DefaultPolicy()}}}})
+	settings := policy.Default()
+	settings.Prioritized = true
+	from = start(t, master.Config{Name: "old", Policies: policy.Set{Entries: []policy.Entry{{Pattern: "t.a", Policy: settings}, {Pattern: "t.>", Policy: policy.Default()}}}})
 	to = start(t, master.Config{Name: "new"})
 	return from, to, Options{From: from.Broker, To: to.Broker, asActiveMQ: true}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -20,9 +21,9 @@ import (
 func TestSearchSubscriptionMoves(t *testing.T) {
 	seed.Each(t, 3, func(t *testing.T, n uint64) {
 		random := rand.New(rand.NewPCG(n, 0))
-		policy := master.DefaultPolicy()
-		policy.Prioritized = random.IntN(2) == 0
-		from := start(t, master.Config{Name: "old", Policies: master.Policies{Entries: []master.Entry{{Pattern: "t.a", Policy: policy}}}})
+		settings := policy.Default()
+		settings.Prioritized = random.IntN(2) == 0
+		from := start(t, master.Config{Name: "old", Policies: policy.Set{Entries: []policy.Entry{{Pattern: "t.a", Policy: settings}}}})
 		c := &scenario{t: t, Rand: random, root: "t.", from: from, to: start(t, master.Config{Name: "new"})}
 		c.run()
 	})

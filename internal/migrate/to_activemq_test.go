@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -244,9 +245,9 @@ func TestSubscriptionWithEmptyName(t *testing.T) {
 // The migration cannot receive a message that is waiting for its redelivery delay, and reports that
 // message as not moved.
 func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
-	policy := master.DefaultPolicy()
-	policy.RedeliveryDelay = time.Hour
-	from, to := start(t, master.Config{Name: "old", Policies: master.Policies{Default: &master.Entry{Policy: policy}}}), start(t, master.Config{Name: "new"})
+	settings := policy.Default()
+	settings.RedeliveryDelay = time.Hour
+	from, to := start(t, master.Config{Name: "old", Policies: policy.Set{Default: &policy.Entry{Policy: settings}}}), start(t, master.Config{Name: "new"})
 	conn := from.client("c")
 	r, err := (&Subscription{Name: "s", Topic: "t"}).open(testContext(t), conn)
 	if err != nil {

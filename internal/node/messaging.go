@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/config"
 )
 
@@ -23,7 +24,7 @@ func Messaging(cfg *config.Config) (master.Config, error) {
 		Destinations: destinations(m.Destinations),
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, AdviseAnonymous: m.AdviseAnonymous, UserIDs: m.UserIDs,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
-		Stamp: master.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
+		Stamp: policy.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
 		SelectorCache: master.SelectorCache(m.SelectorCache), Statistics: master.StatisticsPlugin{Enabled: m.Statistics, DataDirectory: cfg.DataDir},
 	}, err
 }

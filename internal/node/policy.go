@@ -3,7 +3,7 @@ package node
 import (
 	"maps"
 
-	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -43,9 +43,9 @@ func (s source) locations(lines config.Said) map[string]string {
 }
 
 // policies translates the destination policies and redelivery policies of cfg.
-func policies(cfg *config.Config) master.Policies {
+func policies(cfg *config.Config) policy.Set {
 	m, src := &cfg.Messaging, sourceOf(cfg)
-	var out master.Policies
+	var out policy.Set
 	for i := range m.Policies {
 		out.Entries = append(out.Entries, entry(&m.Policies[i], src))
 	}
@@ -67,46 +67,46 @@ func policies(cfg *config.Config) master.Policies {
 		out.DropUnmatched = src.line(m.DropUnmatched)
 	}
 	if d := m.Drop; d.Line > 0 {
-		out.Drop = master.Drop{All: d.All, TempQueues: d.TempQueues, TempTopics: d.TempTopics, Only: d.Only, Said: src.line(d.Line)}
+		out.Drop = policy.Drop{All: d.All, TempQueues: d.TempQueues, TempTopics: d.TempTopics, Only: d.Only, Said: src.line(d.Line)}
 	}
 	return out
 }
 
-func entry(p *config.Policy, src source) master.Entry {
+func entry(p *config.Policy, src source) policy.Entry {
 	h := src.cfg.Messaging.HeaderInterceptor(p)
-	var stamps []master.Stamp
+	var stamps []policy.Stamp
 	for _, s := range h.Stamps {
-		stamps = append(stamps, master.Stamp(s))
+		stamps = append(stamps, policy.Stamp(s))
 	}
-	return master.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policy(p), Said: src.locations(p.Said), At: src.line(p.Line),
-		Interceptor: master.Interceptor{ForcePersistent: h.ForcePersistent, Stamps: stamps}}
+	return policy.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policyOf(p), Said: src.locations(p.Said), At: src.line(p.Line),
+		Interceptor: policy.Interceptor{ForcePersistent: h.ForcePersistent, Stamps: stamps}}
 }
 
 // redelivery translates a redelivery policy. An omitted attribute gets the default of
 // redeliveryPolicy, not the value of the destination policy.
-func redelivery(r *config.Redelivery, src source) master.Redelivery {
+func redelivery(r *config.Redelivery, src source) policy.Redelivery {
 	locations := map[string]string{}
-	for _, name := range master.RedeliveryNames() {
+	for _, name := range policy.RedeliveryNames() {
 		locations[name] = src.line(r.Line) + ", default of redeliveryPolicy"
 	}
 	maps.Copy(locations, src.locations(r.Said))
-	return master.Redelivery{Kind: kinds[r.Kind], Pattern: r.Pattern,
+	return policy.Redelivery{Kind: kinds[r.Kind], Pattern: r.Pattern,
 		Max: r.Max, Delay: r.Delay, Next: r.Next, BackOff: r.BackOff, MaxDelay: r.MaxDelay, Said: locations, At: src.line(r.Line)}
 }
 
-// policy translates a destination policy field by field. A test checks that no field is omitted.
-func policy(p *config.Policy) master.Policy {
-	var out master.Policy
+// policyOf translates a destination policy field by field. A test checks that no field is omitted.
+func policyOf(p *config.Policy) policy.Policy {
+	var out policy.Policy
 	consumers(&out, p)
 	redeliveries(&out, p)
 	bounds(&out, p)
 	subscriptions(&out, p)
-	out.Slow, out.Advise = master.Slow(p.Slow), master.Advise(p.Advise)
+	out.Slow, out.Advise = policy.Slow(p.Slow), policy.Advise(p.Advise)
 	out.GCInactive, out.InactiveTimeout, out.MaxDestinations = p.GCInactive, p.InactiveTimeout, p.MaxDestinations
 	return out
 }
 
-func consumers(out *master.Policy, p *config.Policy) {
+func consumers(out *policy.Policy, p *config.Policy) {
 	out.QueuePrefetch, out.TopicPrefetch = p.QueuePrefetch, p.TopicPrefetch
 	out.DurableTopicPrefetch, out.QueueBrowserPrefetch = p.DurableTopicPrefetch, p.QueueBrowserPrefetch
 	out.AllExclusive, out.UseConsumerPriority = p.AllExclusive, p.UseConsumerPriority
@@ -115,13 +115,13 @@ func consumers(out *master.Policy, p *config.Policy) {
 	out.Prioritized, out.StrictOrder = p.Prioritized, p.StrictOrder
 }
 
-func redeliveries(out *master.Policy, p *config.Policy) {
+func redeliveries(out *policy.Policy, p *config.Policy) {
 	out.MaxRedeliveries = p.MaxRedeliveries
 	out.RedeliveryDelay, out.NextRedeliveryDelay = p.RedeliveryDelay, p.NextRedeliveryDelay
 	out.RedeliveryBackOff, out.MaxRedeliveryDelay = p.RedeliveryBackOff, p.MaxRedeliveryDelay
 	d := &p.DeadLetter
-	out.DeadLetter = master.DeadLetter{
-		Kind: master.DeadLetterKind(d.Kind), Queue: d.Queue,
+	out.DeadLetter = policy.DeadLetter{
+		Kind: policy.DeadLetterKind(d.Kind), Queue: d.Queue,
 		QueuePrefix: d.QueuePrefix, QueueSuffix: d.QueueSuffix, TopicPrefix: d.TopicPrefix, TopicSuffix: d.TopicSuffix,
 		TopicForQueues: d.TopicForQueues, TopicForTopics: d.TopicForTopics, PerDurable: d.PerDurable,
 		ProcessFailed: d.ProcessFailed, ProcessExpired: d.ProcessExpired, ProcessNonPersistent: d.ProcessNonPersistent, Expiration: d.Expiration,
@@ -130,15 +130,15 @@ func redeliveries(out *master.Policy, p *config.Policy) {
 	out.Audit = p.Audit
 }
 
-func bounds(out *master.Policy, p *config.Policy) {
+func bounds(out *policy.Policy, p *config.Policy) {
 	out.WindowMessages, out.WindowBytes, out.PendingBytes = p.WindowMessages, int(p.WindowBytes), int(p.PendingBytes)
 	out.QueueMessages, out.QueueBytes = int64(p.QueueMessages), p.QueueBytes
-	out.Overflow, out.ProducerFlowControl = master.Overflow(p.Overflow), p.ProducerFlowControl
+	out.Overflow, out.ProducerFlowControl = policy.Overflow(p.Overflow), p.ProducerFlowControl
 }
 
-func subscriptions(out *master.Policy, p *config.Policy) {
+func subscriptions(out *policy.Policy, p *config.Policy) {
 	out.PendingLimit, out.PendingRate = p.PendingLimit, p.PendingRate
-	out.Eviction, out.EvictionProperty = master.Eviction(p.Eviction), p.EvictionProperty
-	out.Recovery, out.RecoverySize, out.RecoveryTime = master.Recovery(p.Recovery), p.RecoverySize, p.RecoveryTime
+	out.Eviction, out.EvictionProperty = policy.Eviction(p.Eviction), p.EvictionProperty
+	out.Recovery, out.RecoverySize, out.RecoveryTime = policy.Recovery(p.Recovery), p.RecoverySize, p.RecoveryTime
 	out.AlwaysRetroactive, out.NoTrace = p.AlwaysRetroactive, p.NoTrace
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -22,7 +23,7 @@ func TestPolicyNames(t *testing.T) {
 			keys = append(keys, name)
 		}
 	}
-	for _, s := range new(master.Policies).Explain(message.Destination{Kind: message.Queue, Name: "q"}).Settings {
+	for _, s := range new(policy.Set).Explain(message.Destination{Kind: message.Queue, Name: "q"}).Settings {
 		attrs = append(attrs, s.Name)
 	}
 	slices.Sort(keys)
@@ -35,9 +36,9 @@ func TestPolicyNames(t *testing.T) {
 // A policy entry without attributes equals the broker's default policy.
 func TestDefaultPolicy(t *testing.T) {
 	p := config.PolicyOf(config.Queue, ">")
-	want := master.DefaultPolicy()
+	want := policy.Default()
 	want.Audit = true // as in ActiveMQ, only an entry turns it on
-	if got := policy(&p); got != want {
+	if got := policyOf(&p); got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 }
@@ -47,7 +48,7 @@ func TestDefaultPolicy(t *testing.T) {
 func TestPolicyTranslatesAllFields(t *testing.T) {
 	var p config.Policy
 	fill(reflect.ValueOf(&p).Elem())
-	out := policy(&p)
+	out := policyOf(&p)
 	for _, path := range zeros(reflect.ValueOf(out), "Policy") {
 		t.Errorf("%s is not translated", path)
 	}
@@ -106,23 +107,23 @@ func TestMessaging(t *testing.T) {
 	if p := c.Policies.For(queue("other")); p.QueuePrefetch != 5 || p.MaxRedeliveries != 6 || p.RedeliveryBackOff != 2 || p.MaxRedeliveryDelay != time.Minute {
 		t.Errorf("the two default entries: %+v", p)
 	}
-	for d, want := range map[message.Destination]master.DeadLetterKind{
-		queue("trash.1"):                     master.DeadLetterDiscard,
-		queue("trash"):                       master.DeadLetterShared,
-		{Kind: message.TempQueue, Name: "t"}: master.DeadLetterDiscard,
-		{Kind: message.TempTopic, Name: "t"}: master.DeadLetterShared,
+	for d, want := range map[message.Destination]policy.DeadLetterKind{
+		queue("trash.1"):                     policy.DeadLetterDiscard,
+		queue("trash"):                       policy.DeadLetterShared,
+		{Kind: message.TempQueue, Name: "t"}: policy.DeadLetterDiscard,
+		{Kind: message.TempTopic, Name: "t"}: policy.DeadLetterShared,
 	} {
 		if got := c.Policies.For(d).DeadLetter.Kind; got != want {
 			t.Errorf("dead letters of %v: %s, want %s", d, got, want)
 		}
 	}
-	want := master.Virtual{
-		Topics: []master.VirtualTopic{{Name: "events.>", Prefix: "Sub.*.", SelectorAware: true, Original: true, Said: "messaging.xml:29"}},
-		Composites: []master.Composite{{Destination: queue("in"), Unmatched: true, ForwardOnly: true, Forward: []master.Forward{
+	want := policy.Virtual{
+		Topics: []policy.VirtualTopic{{Name: "events.>", Prefix: "Sub.*.", SelectorAware: true, Original: true, Said: "messaging.xml:29"}},
+		Composites: []policy.Composite{{Destination: queue("in"), Unmatched: true, ForwardOnly: true, Forward: []policy.Forward{
 			{Destination: queue("a")},
 			{Destination: message.Destination{Kind: message.Topic, Name: "b"}, Selector: "colour = 'red'"},
 		}, Said: "messaging.xml:30"}},
-		Mirror: &master.Mirror{Prefix: "mirror.", Said: "messaging.xml:38"},
+		Mirror: &policy.Mirror{Prefix: "mirror.", Said: "messaging.xml:38"},
 	}
 	if !reflect.DeepEqual(c.Virtual, want) {
 		t.Errorf("got  %+v\nwant %+v", c.Virtual, want)
@@ -130,7 +131,7 @@ func TestMessaging(t *testing.T) {
 	if !reflect.DeepEqual(c.Destinations, []message.Destination{queue("in"), {Kind: message.Topic, Name: "news"}}) {
 		t.Errorf("destinations %v", c.Destinations)
 	}
-	if c.Stamp != (master.Stamp{On: true, FutureOnly: true, MaxTTL: time.Hour}) || c.Force != master.AlwaysPersistent {
+	if c.Stamp != (policy.Stamp{On: true, FutureOnly: true, MaxTTL: time.Hour}) || c.Force != master.AlwaysPersistent {
 		t.Errorf("stamp %+v, force %v", c.Stamp, c.Force)
 	}
 	if !c.NoScheduler || c.MaxRepeat != 100 || !c.NoAdvisories || c.GCPeriod != 10*time.Second || c.GCSweep != 5 || c.IdleDurables != 24*time.Hour {
@@ -145,7 +146,7 @@ func TestExplain(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := c.Policies.Explain(message.Destination{Kind: message.Queue, Name: "orders.eu"})
-	if x.Entry != (master.Held{Pattern: "orders.>", At: "messaging.xml:9"}) || x.Redelivery != (master.Held{Pattern: "orders.>", At: "messaging.xml:16"}) {
+	if x.Entry != (policy.Held{Pattern: "orders.>", At: "messaging.xml:9"}) || x.Redelivery != (policy.Held{Pattern: "orders.>", At: "messaging.xml:16"}) {
 		t.Errorf("entry %+v, redelivery %+v", x.Entry, x.Redelivery)
 	}
 	from := map[string]string{}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
@@ -23,7 +24,7 @@ import (
 
 // dropSettings holds the settings whose change can drop pending messages. It has no secrets.
 type dropSettings struct {
-	Policies   master.Policies
+	Policies   policy.Set
 	Connectors []connectorRoute
 	Retention  retentionSettings
 	Routes     string // a hash of the virtual destinations
@@ -121,7 +122,7 @@ func (n *Node) drops(next *dropSettings) []string {
 		queues = queuesAfterCommits(st)
 		others = retentionDrops(st, queues, &old.Retention, &next.Retention, n.env.Now())
 		rerouted := next.Routes != old.Routes
-		if (rerouted || !old.Policies.DiscardsAs(&next.Policies, queues)) && n.waitsForSpace(st, queues, &old.Policies) {
+		if (rerouted || !master.DiscardsAs(&old.Policies, &next.Policies, queues)) && n.waitsForSpace(st, queues, &old.Policies) {
 			others = append(others, "dead letters or scheduled messages may be waiting for space in a full queue, and the changed routes, dead letter "+
 				"strategies or limits could destroy them: first drain that queue, or raise only its limit")
 		}
@@ -156,8 +157,8 @@ func queuesAfterCommits(st *store.Store) []store.QueueInfo {
 
 // waitsForSpace reports whether stored messages may be waiting for a full queue. Their final destination depends on
 // too many rules to predict.
-func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *master.Policies) bool {
-	if b, err := n.masterBroker(); err == nil && b.HoldsDeadLetters() || policies.HasFull(queues) {
+func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *policy.Set) bool {
+	if b, err := n.masterBroker(); err == nil && b.HoldsDeadLetters() || master.HasFull(policies, queues) {
 		return true
 	}
 	jobs, err := st.Jobs(store.JobPos{}, 1, 1)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -29,11 +30,11 @@ func FuzzDropSettings(f *testing.F) {
 			return
 		}
 		routeDrops(stored, &s, &s)
-		if s.Policies.HasFull(stored); !s.Policies.DiscardsAs(&s.Policies, stored) {
+		if master.HasFull(&s.Policies, stored); !master.DiscardsAs(&s.Policies, &s.Policies, stored) {
 			t.Error("the policies differ from themselves")
 		}
 		routeDrops(stored, &s, &dropSettings{})
-		master.StoredDrops(stored, master.Policies{}, s.Policies)
+		master.StoredDrops(stored, policy.Set{}, s.Policies)
 		if lines := master.StoredDrops(stored, s.Policies, s.Policies); len(lines) > 0 {
 			t.Errorf("unchanged policies drop messages: %q", lines)
 		}
@@ -67,9 +68,9 @@ func TestDropsCountPreparedSends(t *testing.T) {
 	must(<-done)
 	for _, m := range all {
 		m.await("the branch is prepared", func(console.Status) bool { return len(m.store.Branches()) == 1 })
-		for want, p := range map[string]master.Policy{"1 of 3": {QueueMessages: 2}, "the oldest of 3": {QueueBytes: 2500}, "": {QueueMessages: 3}} {
-			p.Overflow = master.OverflowDropOldest
-			got := strings.Join(m.drops(&dropSettings{Policies: master.Policies{Default: &master.Entry{Policy: p}}}), "\n")
+		for want, p := range map[string]policy.Policy{"1 of 3": {QueueMessages: 2}, "the oldest of 3": {QueueBytes: 2500}, "": {QueueMessages: 3}} {
+			p.Overflow = policy.OverflowDropOldest
+			got := strings.Join(m.drops(&dropSettings{Policies: policy.Set{Default: &policy.Entry{Policy: p}}}), "\n")
 			if !strings.Contains(got, want) || want == "" && got != "" {
 				t.Errorf("%s: got %q, want %q", m.name, got, want)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 // TestTransactions runs more transactions on one connection than may be open at once, and rolls
@@ -76,9 +77,9 @@ func TestTransactionOfRedeliveredMessagesCommits(t *testing.T) {
 
 func TestRefusedCommitReturnsItsInput(t *testing.T) {
 	for _, scheme := range []string{"stomp", "tcp"} {
-		cfg, p := master.Config{Limits: master.Limits{SendTimeout: -1}}, master.DefaultPolicy()
+		cfg, p := master.Config{Limits: master.Limits{SendTimeout: -1}}, policy.Default()
 		p.QueueMessages = 1
-		cfg.Policies.Entries = []master.Entry{{Pattern: "out", Policy: p}}
+		cfg.Policies.Entries = []policy.Entry{{Pattern: "out", Policy: p}}
 		u := openWith(t, cfg).dial(t, scheme, client.Options{})
 		u.send("/queue/out", "full")
 		u.send("/queue/in", "a", "b")
@@ -248,9 +249,9 @@ func TestCumulativeAckBehindACommitIsExact(t *testing.T) {
 // The worker stops waiting for a commit that the broker refuses, and continues with the next messages.
 func TestCumulativeAckSkipsAnUnansweredCommit(t *testing.T) {
 	for _, next := range [][]string{{"b"}, {"b", "c"}} {
-		cfg, p := master.Config{Limits: master.Limits{SendTimeout: -1}}, master.DefaultPolicy()
+		cfg, p := master.Config{Limits: master.Limits{SendTimeout: -1}}, policy.Default()
 		p.QueueMessages = 1
-		cfg.Policies.Entries = []master.Entry{{Pattern: "out", Policy: p}}
+		cfg.Policies.Entries = []policy.Entry{{Pattern: "out", Policy: p}}
 		h := openWith(t, cfg)
 		u := h.dial(t, "tcp", client.Options{})
 		u.send("/queue/out", "full")

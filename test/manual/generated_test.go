@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/ledger"
 )
 
 var update = flag.Bool("update", false, "regenerate pages of docs/reference")
@@ -72,7 +72,7 @@ func writeExamples(b *strings.Builder) {
 
 func writeReasons(b *strings.Builder) {
 	b.WriteString("# Reasons why a message leaves\n\nBalances, traces, metrics and the log use these names.\n\n| reason | meaning |\n| --- | --- |\n")
-	for r := range master.Reasons() {
+	for r := range ledger.Reasons() {
 		fmt.Fprintf(b, "| `%s` | %s |\n", r, r.Description())
 	}
 }

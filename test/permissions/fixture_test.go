@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/amqp"
@@ -62,7 +63,7 @@ func newFixture(t *testing.T, groupsOfAnn string) *fixture {
 	// and a composite queue therefore forward to the same queue, which a test can browse.
 	for from, to := range map[string]string{"shop.orders": "shop.received", "public.new": "shop.created", "public.replies": "public.answers"} {
 		for _, d := range []message.Destination{queue(from), topic(from)} {
-			cfg.Virtual.Composites = append(cfg.Virtual.Composites, master.Composite{Destination: d, ForwardOnly: true, Forward: []master.Forward{{Destination: queue(to)}}})
+			cfg.Virtual.Composites = append(cfg.Virtual.Composites, policy.Composite{Destination: d, ForwardOnly: true, Forward: []policy.Forward{{Destination: queue(to)}}})
 		}
 	}
 	f.Station = station.New(t, cfg)

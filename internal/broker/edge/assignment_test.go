@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -179,7 +180,7 @@ func TestActiveExclusiveConsumerStaysActive(t *testing.T) {
 }
 
 func TestQueueWaitsForConsumersOnlyOnce(t *testing.T) {
-	eachChange(t, withPolicy(func(p *master.Policy) { p.ConsumersBeforeDispatch = 2 }), func(t *testing.T, k *cluster, change func()) {
+	eachChange(t, withPolicy(func(p *policy.Policy) { p.ConsumersBeforeDispatch = 2 }), func(t *testing.T, k *cluster, change func()) {
 		c := k.connect(k.a, "")
 		c.consume("waiting")
 		c.send(nil, stored(queue("waiting"), "early"))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -55,9 +56,9 @@ func TestClaimOfAPurgedMessage(t *testing.T) {
 // The purge has already freed the space of the claimed message.
 func TestPurgedClaimFreesNoSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limited := master.DefaultPolicy()
+		limited := policy.Default()
 		limited.QueueMessages, limited.ProducerFlowControl = 1, false
-		k := newCluster(t, master.Config{Bin: master.Bin{Keep: time.Hour}, Policies: master.Policies{Entries: []master.Entry{{Pattern: "q", Policy: limited}}}})
+		k := newCluster(t, master.Config{Bin: master.Bin{Keep: time.Hour}, Policies: policy.Set{Entries: []policy.Entry{{Pattern: "q", Policy: limited}}}})
 		c := k.connect(k.a, "c")
 		c.consume("q")
 		c.send(nil, stored(q, "1"))

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/issuer"
@@ -238,7 +239,7 @@ func TestLoginIsReportedWithItsFinalOutcome(t *testing.T) {
 
 func TestSubscriptionsResumeAboveMaxDestinations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := withPolicy(func(p *master.Policy) { p.MaxDestinations = 2 })
+		cfg := withPolicy(func(p *policy.Policy) { p.MaxDestinations = 2 })
 		k := newCluster(t, cfg)
 		c := k.connect(k.a, "c")
 		c.subscribe(broker.Spec{Destination: topic("a,b"), Prefetch: 1})

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -155,8 +156,8 @@ func TestCrashReportsTheLossOfAnIndirectMessage(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *master.Policy) {
-				p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.Recovery = master.DeadLetterIndividual, true, master.RecoverLast
+			k := newCluster(t, withPolicy(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.Recovery = policy.DeadLetterIndividual, true, policy.RecoverLast
 			}))
 			sender, subscriber, spared := k.connect(k.b, ""), k.connect(k.a, ""), k.connect(k.a, "")
 			sender.send(nil, volatile(topic("other"), "0"))
@@ -568,9 +569,9 @@ func TestReturningClientKeepsItsBacklog(t *testing.T) {
 func TestDrainedConsumerKeepsItsSelectorAfterAChangeOfMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "Consumer.A.VirtualTopic.T"
-		v := master.DefaultVirtualTopic()
+		v := policy.DefaultVirtualTopic()
 		v.SelectorAware = true
-		k := newCluster(t, master.Config{Virtual: master.Virtual{Topics: []master.VirtualTopic{v}}})
+		k := newCluster(t, master.Config{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{v}}})
 		c := k.connect(k.a, "")
 		c.subscribe(broker.Spec{Destination: queue(name), Selector: "JMSPriority = 0"})
 		k.Transfer()
@@ -602,7 +603,7 @@ func TestDrainedConsumerKeepsItsSharedSubscription(t *testing.T) {
 func TestAdoptedMessageKeepsItsBodyWithConsumedAdvisories(t *testing.T) {
 	for _, next := range []string{"q", "ActiveMQ.DLQ"} {
 		simulate(t, next, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *master.Policy) { p.Advise.Consumed = true }))
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.Advise.Consumed = true }))
 			c, other, m := k.connect(k.a, ""), k.connect(k.b, ""), stored(q, "m")
 			m.Body = []byte("body")
 			c.consume("q")
@@ -623,7 +624,7 @@ func TestAdoptedMessageKeepsItsBodyWithConsumedAdvisories(t *testing.T) {
 
 func TestDrainSuspendsThePendingLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, withPolicy(func(p *master.Policy) { p.PendingLimit = 1 }))
+		k := newCluster(t, withPolicy(func(p *policy.Policy) { p.PendingLimit = 1 }))
 		info, spec := broker.ConnInfo{ID: "ID:c", Resumes: true}, broker.Spec{ID: "s", Destination: topic("t"), Prefetch: 10}
 		c, err := dial(t, k.a, info)
 		check(t, err)

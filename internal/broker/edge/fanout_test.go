@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -30,8 +31,8 @@ var (
 // wideConfig lowers the width to two targets, and forwards dead letters to wideTopic.
 func wideConfig(t *testing.T) master.Config {
 	t.Cleanup(store.LowerWidth(2))
-	return master.Config{Virtual: master.Virtual{Composites: []master.Composite{
-		{Destination: queue("ActiveMQ.DLQ"), ForwardOnly: true, Forward: []master.Forward{{Destination: wideTopic}}},
+	return master.Config{Virtual: policy.Virtual{Composites: []policy.Composite{
+		{Destination: queue("ActiveMQ.DLQ"), ForwardOnly: true, Forward: []policy.Forward{{Destination: wideTopic}}},
 	}}}
 }
 

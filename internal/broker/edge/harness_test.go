@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -34,10 +35,10 @@ func newCluster(t *testing.T, cfg master.Config) *cluster {
 	return &cluster{Node: n, t: t, a: n.AddEdge("a"), b: n.AddEdge("b")}
 }
 
-func withPolicy(change func(*master.Policy)) master.Config {
-	p := master.DefaultPolicy()
+func withPolicy(change func(*policy.Policy)) master.Config {
+	p := policy.Default()
 	change(&p)
-	return master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}}
+	return master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}}
 }
 
 // A client is a connection with its Outlet.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
@@ -25,7 +26,7 @@ func (k *cluster) resumeAfterHandover(t *testing.T) {
 // The held log stands for the time that many connections take to restore.
 func TestSlowRestoreKeepsConnectionsAndBacklogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, withPolicy(func(p *master.Policy) { p.PendingLimit = 1 }))
+		k := newCluster(t, withPolicy(func(p *policy.Policy) { p.PendingLimit = 1 }))
 		c := k.connect(k.a, "reader")
 		check(t, c.subscribe(broker.Spec{Destination: topic("t"), Pull: true}).Flow(100, -1, func() {}))
 		c.alive()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -451,7 +452,7 @@ func TestConnectionDoesNotConflictWithItself(t *testing.T) {
 // The redelivery delay resets the count.
 func TestEarlierDeliveryWithTheHigherCountDoesNotVoidAnAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, withPolicy(func(p *master.Policy) { p.RedeliveryDelay = 100 * time.Millisecond }))
+		k := newCluster(t, withPolicy(func(p *policy.Policy) { p.RedeliveryDelay = 100 * time.Millisecond }))
 		a, b, spec := k.connect(k.a, ""), k.connect(k.b, ""), broker.Spec{Destination: q, Prefetch: 10, Redelivers: true}
 		a.send(nil, stored(q, "1"))
 		sa := a.subscribe(spec)
@@ -492,7 +493,7 @@ func TestRepeatedAckOfAClosingConsumerReachesTheBin(t *testing.T) {
 // The edge of the aborted consumer has missed the notice, so its claim is strong.
 func TestAbortedConsumerDoesNotVoidAnAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, withPolicy(func(p *master.Policy) {
+		k := newCluster(t, withPolicy(func(p *policy.Policy) {
 			p.Slow.Abort, p.Slow.IgnoreIdle, p.Slow.CheckPeriod, p.Slow.MaxSinceAck, p.Slow.MaxCount = true, true, 100*time.Millisecond, 500*time.Millisecond, 1
 		}))
 		slow, c := k.connect(k.a, ""), k.connect(k.b, "")

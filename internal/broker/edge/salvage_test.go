@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -220,7 +221,7 @@ func TestHeldSendToALostTemporaryQueueIsNotRefused(t *testing.T) {
 func TestSuccessorCancelsBlockedSalvagedSends(t *testing.T) {
 	for _, name := range []string{"control", "salvaged"} {
 		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *master.Policy) { p.QueueMessages = 1 }))
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 }))
 			info := broker.ConnInfo{ClientID: "device", Steal: true}
 			watcher := k.connect(k.b, "")
 			watcher.subscribe(broker.Spec{Destination: topic("status")})
@@ -258,7 +259,7 @@ func TestSalvageNeverFollowsASuccessorOnItsNode(t *testing.T) {
 	late := 0
 	for range rounds {
 		synctest.Test(t, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *master.Policy) { p.QueueMessages = 1 }))
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 }))
 			info := broker.ConnInfo{ClientID: "device", Steal: true}
 			watcher := k.connect(k.b, "")
 			watcher.subscribe(broker.Spec{Destination: topic("status")})

@@ -12,7 +12,9 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/edge"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -27,7 +29,7 @@ func large(n int) *message.Message {
 
 // withFullQueue returns a client whose second send to q blocks.
 func withFullQueue(t *testing.T) (*cluster, *client) {
-	cfg := withPolicy(func(p *master.Policy) { p.QueueMessages = 1 })
+	cfg := withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })
 	cfg.Limits.SendTimeout = 10 * patience
 	k := newCluster(t, cfg)
 	c := k.connect(k.a, "")
@@ -57,7 +59,7 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 func TestLostSendWithoutAReplyIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		cfg := withPolicy(func(p *master.Policy) { p.QueueMessages = 1 })
+		cfg := withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		k, login := newCluster(t, cfg), broker.ConnInfo{ID: "failover", Resumes: true}
 		c, err := dial(t, k.a, login)
@@ -104,7 +106,7 @@ func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 		"subscriber":         {topic("in"), 1, 10 * time.Second, 10 * time.Second},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			cfg := withPolicy(func(p *master.Policy) { p.QueueMessages = 1 })
+			cfg := withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })
 			cfg.Limits.SendTimeout = tt.timeout
 			k := newCluster(t, cfg)
 			c, m, result := k.connect(k.a, ""), stored(q, "result"), make(chan error, 1)
@@ -252,7 +254,7 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 func TestNoSendOvertakesOneThatALimitRefused(t *testing.T) {
 	for name, stops := range map[string]bool{"the protocol closes": true, "the protocol continues": false} {
 		simulate(t, name, func(t *testing.T) {
-			cfg := withPolicy(func(p *master.Policy) { p.QueueMessages = 1 })
+			cfg := withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })
 			cfg.Limits.SendTimeout = time.Second
 			k, other := newCluster(t, cfg), queue("other")
 			c, err := dial(t, k.a, broker.ConnInfo{StopsAtLimit: stops})
@@ -273,7 +275,7 @@ func TestNoSendOvertakesOneThatALimitRefused(t *testing.T) {
 // A bridge resends a refused message. The next master must not accept the one that the edge holds behind it.
 func TestNoForwardedMessageOvertakesARefusedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := withPolicy(func(p *master.Policy) { p.QueueMessages = 1 })
+		cfg := withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })
 		cfg.Limits.SendTimeout = 100 * time.Millisecond
 		k := newCluster(t, cfg)
 		c, err := dial(t, k.a, broker.ConnInfo{Via: "other"})
@@ -485,8 +487,8 @@ func TestReloadThatForcesPersistenceReachesTheEdges(t *testing.T) {
 		k := newCluster(t, master.Config{})
 		c := k.connect(k.a, "")
 		c.send(nil, stored(q, "first"))
-		forcing := &master.Entry{Policy: master.DefaultPolicy(), Interceptor: master.Interceptor{ForcePersistent: true}}
-		check(t, k.Broker.Reload(master.Rules{Policies: master.Policies{Default: forcing}}))
+		forcing := &policy.Entry{Policy: policy.Default(), Interceptor: policy.Interceptor{ForcePersistent: true}}
+		check(t, k.Broker.Reload(master.Rules{Policies: policy.Set{Default: forcing}}))
 		k.Hold(true, false)
 		sent := c.post(volatile(q, "forced"), nil)
 		synctest.Wait()
@@ -501,8 +503,8 @@ func TestReloadThatForcesPersistenceReachesTheEdges(t *testing.T) {
 func TestNextMasterMayForcePersistence(t *testing.T) {
 	for _, when := range []string{"in a transaction", "during the transfer", "without a master"} {
 		simulate(t, when, func(t *testing.T) {
-			entry := &master.Entry{Policy: master.DefaultPolicy()}
-			k := newCluster(t, master.Config{Policies: master.Policies{Default: entry}})
+			entry := &policy.Entry{Policy: policy.Default()}
+			k := newCluster(t, master.Config{Policies: policy.Set{Default: entry}})
 			c := k.connect(k.a, "")
 			c.send(nil, stored(q, "first"))
 			var sent outcome
@@ -536,8 +538,8 @@ func TestNextMasterMayForcePersistence(t *testing.T) {
 func TestAdoptedMessagesCountWithTheirBodiesInATrim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, fitting = 10_000, 9
-		k := newCluster(t, withPolicy(func(p *master.Policy) {
-			p.QueueBytes, p.Overflow, p.DeadLetter.Kind = (fitting+1)*size, master.OverflowDropOldest, master.DeadLetterDiscard
+		k := newCluster(t, withPolicy(func(p *policy.Policy) {
+			p.QueueBytes, p.Overflow, p.DeadLetter.Kind = (fitting+1)*size, policy.OverflowDropOldest, policy.DeadLetterDiscard
 		}))
 		producer, consumer := k.connect(k.a, ""), k.connect(k.a, "")
 		send := func(id string) {
@@ -586,7 +588,7 @@ func TestRefusedMessagesCountTowardTheWindow(t *testing.T) {
 		k.BeginTerm()
 		k.OpenGate()
 		synctest.Wait()
-		if n := k.Broker.Totals().Count(master.ReasonRefused); n == 0 || n == 200 {
+		if n := k.Broker.Totals().Count(ledger.Refused); n == 0 || n == 200 {
 			t.Errorf("the edge has kept %d of 200 messages", n)
 		}
 	})
@@ -596,7 +598,7 @@ func TestRefusedMessagesCountTowardTheWindow(t *testing.T) {
 func TestBlockedSendRespectsNoLocalAtTheNextMaster(t *testing.T) {
 	for name, change := range map[string]func(*cluster){"no change": func(*cluster) {}, "transfer": (*cluster).Transfer, "failover": (*cluster).Crash} {
 		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *master.Policy) { p.QueueMessages = 1 }))
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 }))
 			c, spec := k.connect(k.a, "app"), broker.Spec{Destination: topic("t"), DurableName: "s", NoLocal: true}
 			c.subscribe(spec)
 			c.send(nil, stored(topic("t"), "early"), stored(q, "1"))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -105,12 +106,12 @@ func TestBackfillFlagsARetriedMessageThatHadAnExpiration(t *testing.T) {
 
 func TestSelectorsReadTheDestinationOfTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		forward := func(from, to string) master.Composite {
-			return master.Composite{Destination: topic(from), ForwardOnly: true, Forward: []master.Forward{{Destination: topic(to)}}}
+		forward := func(from, to string) policy.Composite {
+			return policy.Composite{Destination: topic(from), ForwardOnly: true, Forward: []policy.Forward{{Destination: topic(to)}}}
 		}
-		aware := master.DefaultVirtualTopic()
+		aware := policy.DefaultVirtualTopic()
 		aware.SelectorAware = true
-		k := newCluster(t, master.Config{Virtual: master.Virtual{Topics: []master.VirtualTopic{aware}, Composites: []master.Composite{forward("in", "eu"), forward("eu", "t")}}})
+		k := newCluster(t, master.Config{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{aware}, Composites: []policy.Composite{forward("in", "eu"), forward("eu", "t")}}})
 		c := k.connect(k.a, "id")
 		c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "idle", Pull: true})
 		c.send(nil, stored(topic("in"), "backlog"))
@@ -155,7 +156,7 @@ func TestBackfillLeavesATenthOfTheStore(t *testing.T) {
 func TestBackfillRecognizesABufferedCopy(t *testing.T) {
 	for name, tc := range map[string]struct{ to, via string }{"list": {to: "t,u"}, "bridge": {to: "t", via: "[far]"}} {
 		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *master.Policy) { p.Recovery, p.AlwaysRetroactive = master.RecoverCount, true }))
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.Recovery, p.AlwaysRetroactive = policy.RecoverCount, true }))
 			c := k.connect(k.a, "id")
 			c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "sent", Pull: true})
 			c.send(nil, stored(topic(tc.to), "1"))

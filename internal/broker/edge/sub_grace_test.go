@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/edge"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 )
 
@@ -25,7 +26,7 @@ func TestGraceAfterDisconnect(t *testing.T) {
 	} {
 		simulate(t, cause, func(t *testing.T) {
 			var cfg master.Config
-			cfg.Virtual.Topics = []master.VirtualTopic{master.DefaultVirtualTopic()}
+			cfg.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 			cfg.Virtual.Topics[0].SelectorAware = true
 			k := newCluster(t, cfg)
 			join := func(c *client) *client {

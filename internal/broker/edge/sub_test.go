@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/edge"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -177,7 +178,7 @@ func TestClosedConsumerTakesNothingInAResume(t *testing.T) {
 func TestSelectorsOnEdgesAcrossMasters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const depth, step = 1200, 20
-		k := newCluster(t, withPolicy(func(p *master.Policy) { p.WindowMessages = 20 }))
+		k := newCluster(t, withPolicy(func(p *policy.Policy) { p.WindowMessages = 20 }))
 		sender, sent := k.connect(k.a, ""), newOutcome()
 		for n := range depth {
 			check(t, sender.Send(stored(q, numbered(n)).With("n", int32(n)), nil, sent.done))
@@ -309,7 +310,7 @@ func TestClosingConsumerOfADeletedTemporaryQueue(t *testing.T) {
 
 func TestReloadNamesTheWildcardConsumerOfAnEdge(t *testing.T) {
 	k := newCluster(t, master.Config{})
-	rules := master.Rules{Virtual: master.Virtual{Topics: []master.VirtualTopic{{Name: "O.>", Prefix: "C.*."}}}}
+	rules := master.Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{{Name: "O.>", Prefix: "C.*."}}}}
 	c := k.connect(k.a, "billing")
 	s := c.consume("C.a.O.>")
 	if err := k.Broker.Reload(rules); err == nil || !strings.Contains(err.Error(), `client "billing" on queue "C.a.O.>"`) {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/edge"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -174,7 +175,7 @@ func (c abortable) Abort(_ broker.Subscription, reason error) { c.aborted <- rea
 func TestCommitFailsIfItsConsumerWasAborted(t *testing.T) {
 	for name, m := range map[string]*message.Message{"persistent": stored(q, "m"), "non-persistent": volatile(q, "m")} {
 		simulate(t, name, func(t *testing.T) {
-			cfg := withPolicy(func(p *master.Policy) {
+			cfg := withPolicy(func(p *policy.Policy) {
 				p.Slow.Abort, p.Slow.IgnoreIdle, p.Slow.MaxCount = true, true, 1
 				p.Slow.MaxSinceAck, p.Slow.CheckPeriod = time.Second, time.Second
 			})
@@ -266,7 +267,7 @@ func TestNextMasterCompletesARejection(t *testing.T) {
 	for _, from := range []string{"q", "ActiveMQ.DLQ"} {
 		for _, entries := range []int{1, 2} { // the first creates the store for the records
 			synctest.Test(t, func(t *testing.T) {
-				k := newCluster(t, withPolicy(func(p *master.Policy) { p.DeadLetter.ProcessExpired = false }))
+				k := newCluster(t, withPolicy(func(p *policy.Policy) { p.DeadLetter.ProcessExpired = false }))
 				c := k.connect(k.a, "")
 				c.send(nil, stored(queue(from), "1"))
 				c.consume(from)
@@ -336,7 +337,7 @@ func TestResumedDeliveryIsReplacedAtTheByteLimit(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T) {
 			const limit = 10_000
-			k := newCluster(t, withPolicy(func(p *master.Policy) { p.QueueBytes, p.Overflow = limit, master.OverflowReject }))
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.QueueBytes, p.Overflow = limit, policy.OverflowReject }))
 			c := k.connect(k.a, "")
 			first, next := test.message(q, "1"), test.message(q, "2")
 			first.Body, next.Body = make([]byte, limit*3/4), make([]byte, limit*3/4)

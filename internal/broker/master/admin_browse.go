@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -150,7 +151,7 @@ type browseResult struct {
 // add adds a message from the browser to the page, if the message matches.
 func (v *browseQuery) add(e *queue.Entry) {
 	m := e.Value.(*message.Message)
-	if v.ID != "" && !hasID(m, v.ID) || v.Match != nil && !v.Match(m) {
+	if v.ID != "" && !trace.HasID(m, v.ID) || v.Match != nil && !v.Match(m) {
 		return
 	}
 	if v.counts {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -25,7 +26,7 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 		return err
 	}
 	defer ms.handover.endRemoval()
-	return ms.discardAll(ctx, "purge", exit{box: box, reason: ReasonPurged}, func(x *exit) error {
+	return ms.discardAll(ctx, "purge", exit{box: box, reason: ledger.Purged}, func(x *exit) error {
 		if x.onlyEmpty {
 			out, err := store.Outcome{}, ms.syncLog(ctx) // proves that this node is still the master
 			if _, exists := ms.cfg.Store.Queue(box.id); !exists {
@@ -76,7 +77,7 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return ms.discardQueue(ctx, op, exit{box: box, reason: ReasonDeleted})
+	return ms.discardQueue(ctx, op, exit{box: box, reason: ledger.Deleted})
 }
 
 // checkUnused returns an error if a queue has consumers or prepared transactions.
@@ -131,7 +132,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 // can always end.
 func (c *localConn) deleteQueue(op string, box *mailbox) error {
 	own := c.usesSessions() && session.IsQueue(box.name)
-	return c.master.discardQueue(c.reviewed(own), op, exit{box: box, reason: ReasonDeleted, actor: c.label})
+	return c.master.discardQueue(c.reviewed(own), op, exit{box: box, reason: ledger.Deleted, actor: c.label})
 }
 
 // checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic
@@ -171,7 +172,7 @@ func (c *localConn) deleteUnused(op, queue string) error {
 	if !box.unused() {
 		return broker.Errorf(broker.KindInUse, op, "%s has consumers or messages", box.dest)
 	}
-	err = ms.exitIfEmpty(op, exit{box: box, reason: ReasonDeleted}, func(x *exit) error {
+	err = ms.exitIfEmpty(op, exit{box: box, reason: ledger.Deleted}, func(x *exit) error {
 		out, err := ms.deleteQueue(c.Ctx, op, x)
 		return queueOpError(op, box, out, err)
 	})
@@ -189,7 +190,7 @@ func (ms *master) queueDeleted(name string, box *mailbox) {
 	}
 	ms.registry.mu.Unlock()
 	ms.registry.resources.release(&box.charge)
-	box.end(ReasonDeleted)
+	box.end(ledger.Deleted)
 	ms.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
 }
 
@@ -218,7 +219,7 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	if err != nil {
 		return err
 	}
-	return ms.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ReasonDeleted})
+	return ms.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ledger.Deleted})
 }
 
 // discardVia is the path of every request whose messages belong in the bin. It refuses the request
@@ -278,7 +279,7 @@ func (ms *master) discardAll(ctx context.Context, op string, x exit, propose fun
 	if x.user = userOf(ctx); x.actor == nil {
 		x.actor = operatorLabel(x.user)
 	}
-	if x.reason.fate() != fateBin {
+	if !x.reason.GoesToBin() {
 		return propose(&x)
 	}
 	if err := ms.checkDamageStays(op, review); err != nil {
@@ -288,7 +289,7 @@ func (ms *master) discardAll(ctx context.Context, op string, x exit, propose fun
 	if box.durable != nil {
 		prepared = box.intake.prepared.Load().orZero().messages
 	}
-	if x.reason != ReasonPurged {
+	if x.reason != ledger.Purged {
 		held = ms.orphanAcks.countVolatile(box)
 	}
 	switch hasBin := ms.cfg.Bin.Keep > 0; {

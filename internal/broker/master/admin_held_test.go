@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -22,7 +23,7 @@ func forEachPersistence(t *testing.T, test func(t *testing.T, newMessage func(me
 func withFullDLQ(t *testing.T) *rig {
 	r, _ := spillRig(t, 1<<20, func(c *Config) {
 		c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true
-		c.Policies.Entries = []Entry{{Pattern: sharedDLQ.Name, Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}}
+		c.Policies.Entries = []policy.Entry{{Pattern: sharedDLQ.Name, Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}}
 	})
 	r.connect("").sends(sharedDLQ, 1, 1)
 	return r
@@ -82,7 +83,7 @@ func TestRequestsIncludeMessagesOfAnOpenTransaction(t *testing.T) {
 func TestNoExpiredMessageIsMovedOrCopiedToItsDestruction(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "discards.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.ProcessExpired = false })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "discards.>", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.ProcessExpired = false })}}
 		})
 		for _, c := range []struct {
 			from, to string

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -44,7 +46,7 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 	if err != nil {
 		return Change{}, err
 	}
-	z := &bulkOp{box: box, reason: ReasonRemoved}
+	z := &bulkOp{box: box, reason: ledger.Removed}
 	if err := ms.checkBulkOp(ctx, op, &s, z); err != nil {
 		return Change{}, err
 	}
@@ -89,7 +91,7 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		return Change{}, err
 	}
 	forward, review := forwardTo(ms, op, box.dest, to), ReviewOf(ctx)
-	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
 		if err = cmp.Or(err, checkKept(op, on)); err != nil {
 			return on, err
@@ -170,10 +172,10 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return hasFailed(m) && (box.isDLQ() || ms.isDLQ(m.Destination) || !ms.rules().Policies.isDLQ(m.Original.Name))
+		return hasFailed(m) && (box.isDLQ() || ms.isDLQ(m.Destination) || !ms.rules().Policies.IsDLQ(m.Original.Name))
 	}
 	forced := ReviewOf(ctx).Force
-	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ledger.Retried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		if err := ms.checkFailedHere(op, m); err != nil && !forced {
 			return nil, err
 		}
@@ -271,7 +273,7 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 	}
 	selected := box.matcher(sel)
 	return func(e *queue.Entry) bool {
-		return (places == nil || places[e.Place]) && (s.ID == "" || hasID(e.Value.(*message.Message), s.ID)) && selected(e) && inGroup(e)
+		return (places == nil || places[e.Place]) && (s.ID == "" || trace.HasID(e.Value.(*message.Message), s.ID)) && selected(e) && inGroup(e)
 	}, after, upTo, nil
 }
 
@@ -280,8 +282,8 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 type bulkOp struct {
 	queue.Seizure
 	box       *mailbox
-	reason    Reason
-	actor     *traceLabel
+	reason    ledger.Reason
+	actor     *trace.Label
 	left      int                         // number of messages that may still be taken
 	mark      queue.Place                 // messages that arrived after this place are excluded
 	to        forwarder                   // nil: the messages are removed

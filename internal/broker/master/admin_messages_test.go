@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -241,7 +242,7 @@ func TestRetrySomeMessages(t *testing.T) {
 func TestOperationsOnALongQueue(t *testing.T) {
 	const messages = 5000
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.WindowMessages = 100 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.WindowMessages = 100 })}
 	})
 	c := r.connect("")
 	q := queueNamed("q")
@@ -560,7 +561,7 @@ func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 	for _, to := range []string{"ActiveMQ.DLQ", "parking"} {
 		simulate(t, to, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Virtual.Composites = []Composite{{Destination: queueNamed("parking"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("ActiveMQ.DLQ")}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("parking"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("ActiveMQ.DLQ")}}}}
 			})
 			for _, m := range []*message.Message{persistent(queueNamed("q"), "new"), persistent(queueNamed("q"), "failed").With(propCause, "x")} {
 				m.Expiration = time.Now().Add(time.Second).UnixMilli()
@@ -580,8 +581,10 @@ func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 func TestExpiringMessageIsNotSplitBetweenLiveAndDeadLetterQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Stamp = Stamp{On: true, ZeroTTL: time.Second}
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = DeadLetterIndividual, "DLQ." })}
+			c.Stamp = policy.Stamp{On: true, ZeroTTL: time.Second}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, "DLQ."
+			})}
 		})
 		m, both := persistent(queueNamed("q"), "m"), queueNamed("DLQ.q,audit")
 		m.Timestamp = time.Now().UnixMilli()
@@ -603,7 +606,7 @@ func TestExpiringMessageIsNotSplitBetweenLiveAndDeadLetterQueues(t *testing.T) {
 
 func TestCopyReportsUnroutedMessages(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("b"), Selector: "JMSMessageID = 'ID:2'"}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("b"), Selector: "JMSMessageID = 'ID:2'"}}}}
 	})
 	r.connect("").sends(queueNamed("a"), 1, 3)
 	for to, left := range map[message.Destination]int{queueNamed("in"): 2, topicNamed("t"): 0} {
@@ -674,10 +677,10 @@ func TestMirrorIsNoRecipient(t *testing.T) {
 
 func testMirrorIsNoRecipient(t *testing.T, watched message.Destination) {
 	r := newRig(t, func(c *Config) {
-		c.Virtual.Mirror = &Mirror{Prefix: "mirror.", Stage: 1}
+		c.Virtual.Mirror = &policy.Mirror{Prefix: "mirror.", Stage: 1}
 		for _, d := range []message.Destination{sharedDLQ, queueNamed("in")} {
-			c.Virtual.Composites = append(c.Virtual.Composites, Composite{
-				Destination: d, ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("red"), Selector: "color = 'red'"}},
+			c.Virtual.Composites = append(c.Virtual.Composites, policy.Composite{
+				Destination: d, ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("red"), Selector: "color = 'red'"}},
 			})
 		}
 	})
@@ -698,8 +701,8 @@ func testMirrorIsNoRecipient(t *testing.T, watched message.Destination) {
 }
 
 func TestRetryThroughAQueueThatNowOnlyForwards(t *testing.T) {
-	rules := func(only bool) Virtual {
-		return Virtual{Composites: []Composite{{Destination: queueNamed("q"), ForwardOnly: only, Forward: []Forward{{Destination: queueNamed("billing")}}}}}
+	rules := func(only bool) policy.Virtual {
+		return policy.Virtual{Composites: []policy.Composite{{Destination: queueNamed("q"), ForwardOnly: only, Forward: []policy.Forward{{Destination: queueNamed("billing")}}}}}
 	}
 	r := newRig(t, func(c *Config) { c.Virtual = rules(false) })
 	c, billing := r.connect(""), r.connect("")
@@ -734,9 +737,9 @@ func TestRetryReturnsOnlyToABrokerWithAConsumer(t *testing.T) {
 func TestMovedDeadLetterOutlivesBothTimeouts(t *testing.T) {
 	var now clock
 	r := newRig(t, func(c *Config) {
-		c.Now, c.IdleDurables, c.Virtual.Mirror = now.now, time.Hour, &Mirror{Prefix: "mirror."}
-		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("errors")}}}}
-		withPolicy(func(p *Policy) { p.DeadLetter.Expiration = time.Hour })(c)
+		c.Now, c.IdleDurables, c.Virtual.Mirror = now.now, time.Hour, &policy.Mirror{Prefix: "mirror."}
+		c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("errors")}}}}
+		withPolicy(func(p *policy.Policy) { p.DeadLetter.Expiration = time.Hour })(c)
 	})
 	c := r.connect("c")
 	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -24,7 +25,7 @@ func (ms *master) isDamaged() bool {
 
 // checkIntact answers a browser with intactSelector.
 func (ms *master) checkIntact(spec *broker.Spec) error {
-	if spec.Selector != intactSelector || !broker.IsMigrationQueue(spec.Destination) || !ms.isDamaged() {
+	if spec.Selector != intactSelector || !policy.IsMigrationQueue(spec.Destination) || !ms.isDamaged() {
 		return nil
 	}
 	return broker.Errorf(broker.KindInUse, "check the records of an earlier run", "the store has damaged messages, which those records may count as arrived: "+

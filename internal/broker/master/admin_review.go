@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
@@ -83,7 +84,7 @@ func (v *Review) destroys(prepared, pending int64) {
 
 // checkInternal refuses a change of an internal queue, unless the request is forced.
 func (v *Review) checkInternal(op string, box *mailbox) error {
-	if broker.IsMigrationQueue(box.dest) && !v.Force {
+	if policy.IsMigrationQueue(box.dest) && !v.Force {
 		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s%s", box.dest, internalQueue, v.forceHint("overrides this protection"))
 	}
 	return nil
@@ -95,7 +96,7 @@ const internalQueue = "is internal to quorate import and quorate migrate, which 
 // checkInternalConsumer refuses an application's consumer of a migration queue.
 func (c *localConn) checkInternalConsumer(spec *broker.Spec, all []message.Destination) error {
 	for _, d := range all {
-		if broker.IsMigrationQueue(d) && !spec.Browser && !wildcard.IsPattern(d.Name) && !strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix) {
+		if policy.IsMigrationQueue(d) && !spec.Browser && !wildcard.IsPattern(d.Name) && !strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix) {
 			return broker.Errorf(broker.KindInvalidDestination, "subscribe", "%s %s: use a browser to read it", d, internalQueue)
 		}
 	}
@@ -105,7 +106,7 @@ func (c *localConn) checkInternalConsumer(spec *broker.Spec, all []message.Desti
 // checkTarget returns an error if an operator may not send, move or copy messages to d.
 func checkTarget(op string, d message.Destination) error {
 	all, _ := d.Split() // checkNames reports the error
-	if slices.ContainsFunc(all, broker.IsMigrationQueue) {
+	if slices.ContainsFunc(all, policy.IsMigrationQueue) {
 		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", d, internalQueue)
 	}
 	if (op == "move" || op == "retry") && len(all) > 1 && slices.ContainsFunc(all, func(one message.Destination) bool { return one.Kind == message.TempQueue }) {

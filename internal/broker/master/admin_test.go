@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -141,26 +142,26 @@ func TestPurgeDisplacesNoRecentBinEntry(t *testing.T) {
 
 func TestInternalQueuesAreProtected(t *testing.T) {
 	r := newRig(t, withBin)
-	ctx, c, ledger := t.Context(), r.connect(""), queueNamed("Quorate.Migration.Imported")
-	c.sends(ledger, 1, 1)
+	ctx, c, progress := t.Context(), r.connect(""), queueNamed("Quorate.Migration.Imported")
+	c.sends(progress, 1, 1)
 	c.sends(queueNamed("q"), 1, 1)
 	for name, err := range map[string]error{
-		"purge":           r.b.Purge(ctx, ledger.Name),
-		"delete":          r.b.Delete(ctx, ledger.Name),
-		"client's delete": wait(t, func(done func(error)) { c.c.Delete(ledger, done) }),
-		"remove":          errorOf(r.b.Remove(ctx, ledger.Name, Selection{})),
-		"move from":       errorOf(r.b.Move(ctx, ledger.Name, Selection{}, queueNamed("q"))),
-		"move to":         errorOf(r.b.Move(ctx, "q", Selection{}, ledger)),
-		"copy to":         errorOf(r.b.Copy(ctx, "q", Selection{}, ledger)),
-		"consume":         c.trySubscribe(broker.Spec{Destination: ledger}),
-		"consume a list":  c.trySubscribe(broker.Spec{Destination: queueNamed("q," + ledger.Name)}),
+		"purge":           r.b.Purge(ctx, progress.Name),
+		"delete":          r.b.Delete(ctx, progress.Name),
+		"client's delete": wait(t, func(done func(error)) { c.c.Delete(progress, done) }),
+		"remove":          errorOf(r.b.Remove(ctx, progress.Name, Selection{})),
+		"move from":       errorOf(r.b.Move(ctx, progress.Name, Selection{}, queueNamed("q"))),
+		"move to":         errorOf(r.b.Move(ctx, "q", Selection{}, progress)),
+		"copy to":         errorOf(r.b.Copy(ctx, "q", Selection{}, progress)),
+		"consume":         c.trySubscribe(broker.Spec{Destination: progress}),
+		"consume a list":  c.trySubscribe(broker.Spec{Destination: queueNamed("q," + progress.Name)}),
 	} {
 		if err == nil {
 			t.Errorf("%s was not refused", name)
 		}
 	}
-	r.wantBodies(ledger.Name, "1")
-	r.must(r.b.Purge(WithReview(ctx, &Review{Force: true}), ledger.Name))
+	r.wantBodies(progress.Name, "1")
+	r.must(r.b.Purge(WithReview(ctx, &Review{Force: true}), progress.Name))
 	r.wantInBin(1)
 }
 
@@ -231,7 +232,7 @@ func TestRemovalReportsPendingDeadLetters(t *testing.T) {
 	for _, name := range []string{"persistent", "non-persistent"} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies = defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+				c.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
 			})
 			c, q := r.connect(""), queueNamed("q")
 			m := persistent(q, "1")
@@ -256,9 +257,9 @@ func TestRemovalFromAStalledQueueReportsWhatIsLeft(t *testing.T) {
 		c := r.connect("")
 		c.sends(queueNamed("ActiveMQ.DLQ"), 1, 1)
 		c.sends(q, 1, 5)
-		r.reload(Rules{Policies: Policies{
-			Default: &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })},
-			Entries: []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 2, OverflowDropOldest })}},
+		r.reload(Rules{Policies: policy.Set{
+			Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })},
+			Entries: []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 2, policy.OverflowDropOldest })}},
 		}})
 		synctest.Wait()
 		got, err := r.b.Remove(t.Context(), "q", Selection{})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -342,7 +343,7 @@ func (move *dlqMove) adviseFailure() {
 }
 
 // forwardedSubjects returns the subjects of the advisories that composite topics may forward.
-func (v *Virtual) forwardedSubjects() (of subjects) {
+func forwardedSubjects(v *policy.Virtual) (of subjects) {
 	for _, c := range v.Composites {
 		if c.Destination.Kind == message.Topic {
 			for name := range strings.SplitSeq(c.Destination.Name, ",") {
@@ -367,7 +368,7 @@ func (a *advisor) forward(e *Event, topic message.Destination) (kept bool) {
 	var targets []message.Destination
 	for i := range rules.composites {
 		c := &rules.composites[i]
-		if !c.covers(topic) {
+		if !c.Covers(topic) {
 			continue
 		}
 		kept = kept || c.Unmatched && c.unmatched(m, nil) || !c.Unmatched && !c.ForwardOnly

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
@@ -208,7 +209,7 @@ func (a *advisor) replay(s *subscription) {
 	emit := func(e Event) {
 		to := advisoryTopic(&e)
 		for _, p := range patterns {
-			if Match(p.Name, to.Name) && s.conn.may(access.Read, to) == nil {
+			if wildcard.Match(p.Name, to.Name) && s.conn.may(access.Read, to) == nil {
 				m := a.message(&e, to)
 				if e.Kind == DestinationAdded && e.Destination.Kind == message.Queue && s.conn.migrates() {
 					(*properties)(&m.Properties).text("cachedSelectors", a.master.retained.selectors.describe(e.Destination, s.conn))

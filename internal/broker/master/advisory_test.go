@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -198,8 +199,8 @@ func TestAdvisoriesOfMessages(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) {
 		c.Now = func() time.Time { return now }
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
-			p.Advise = Advise{Delivery: true, Dispatched: true, Consumed: true, IfNoConsumers: true, IncludeBody: true}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+			p.Advise = policy.Advise{Delivery: true, Dispatched: true, Consumed: true, IfNoConsumers: true, IncludeBody: true}
 		})}
 	})
 	a := r.connect("a")
@@ -230,7 +231,7 @@ func TestAdvisoriesOfMessages(t *testing.T) {
 
 func TestNoConsumerAdvisories(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Advise.IfNoConsumers = true })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Advise.IfNoConsumers = true })}
 	})
 	w := r.watch("NoConsumer.Topic.t", "NoConsumer.Queue.q")
 	a := r.connect("a")
@@ -253,7 +254,7 @@ func TestNoConsumerAdvisories(t *testing.T) {
 
 func TestAdvisoriesOfLimits(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
 			p.QueueMessages, p.ProducerFlowControl, p.Advise.FastProducers, p.Advise.WhenFull = 1, false, true, true
 		})}
 	})
@@ -405,7 +406,7 @@ func TestAnnounceAfterClose(t *testing.T) {
 }
 
 func forwardAdvisories(c *Config, subject string) {
-	c.Virtual.Composites = []Composite{{Destination: topicNamed(broker.AdvisoryPrefix + subject), Forward: []Forward{{Destination: queueNamed("log")}}}}
+	c.Virtual.Composites = []policy.Composite{{Destination: topicNamed(broker.AdvisoryPrefix + subject), Forward: []policy.Forward{{Destination: queueNamed("log")}}}}
 }
 
 // The connection that forwards an advisory must not cause the next one.
@@ -424,7 +425,7 @@ func TestForwardedConnectionAdvisoriesEnd(t *testing.T) {
 // The limits of a queue do not count the message that an advisory refers to.
 func TestForwardedAdvisoryKeepsNoUncountedBody(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		withPolicy(func(p *Policy) { p.Advise.Delivery = true })(c)
+		withPolicy(func(p *policy.Policy) { p.Advise.Delivery = true })(c)
 		forwardAdvisories(c, "MessageDelivered.>")
 	})
 	a := r.connect("")
@@ -438,7 +439,7 @@ func TestForwardedAdvisoryKeepsNoUncountedBody(t *testing.T) {
 // A refused forward must not cause an advisory that is forwarded and refused in turn.
 func TestForwardedFullAdvisoriesEnd(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		withPolicy(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl, p.Advise.WhenFull = 1, false, true })(c)
+		withPolicy(func(p *policy.Policy) { p.QueueMessages, p.ProducerFlowControl, p.Advise.WhenFull = 1, false, true })(c)
 		forwardAdvisories(c, "FULL.>")
 	})
 	w, a := r.watch("FULL.>"), r.connect("a")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -113,11 +114,11 @@ func TestForgedDeadLetterSkipsNoCopy(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withPermissions(c)
 				if rule == "composite" {
-					c.Virtual.Composites = []Composite{{Destination: queueNamed("t.q"), Forward: []Forward{{Destination: queueNamed("hidden.audit")}}}}
+					c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.q"), Forward: []policy.Forward{{Destination: queueNamed("hidden.audit")}}}}
 					return
 				}
-				c.Virtual.Mirror = &Mirror{Prefix: "mirror."}
-				c.Virtual.Composites = []Composite{{Destination: topicNamed("mirror.t.q"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("hidden.audit")}}}}
+				c.Virtual.Mirror = &policy.Mirror{Prefix: "mirror."}
+				c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("mirror.t.q"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("hidden.audit")}}}}
 			})
 			root, writer := r.login("root"), r.login("w")
 			for _, name := range []string{"t.dead", "t.q", "hidden.audit"} {

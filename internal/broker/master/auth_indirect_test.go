@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -115,7 +116,7 @@ func TestOwnerOfJobIsNotForged(t *testing.T) {
 func TestMirrorIsCreatedByTheBroker(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
-		c.Virtual.Mirror = &Mirror{Prefix: "mirror."}
+		c.Virtual.Mirror = &policy.Mirror{Prefix: "mirror."}
 	})
 	r.login("wa").send(persistent(queueNamed("t.new"), "1"), nil)
 	if _, err := r.login("rwa").c.Subscribe(broker.Spec{Destination: topicNamed("mirror.t.new")}); broker.KindOf(err) != broker.KindSecurity {
@@ -174,9 +175,9 @@ func TestBranchesOfOtherUsers(t *testing.T) {
 func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
-		p := DefaultPolicy()
+		p := policy.Default()
 		p.Advise.Delivery, p.Advise.IncludeBody = true, true
-		c.Policies.Default = &Entry{Policy: p}
+		c.Policies.Default = &policy.Entry{Policy: p}
 		g := *c.Access()
 		g.Permissions = &access.Permissions{Entries: append(slices.Clone(g.Permissions.Entries),
 			access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"*"}, Write: []string{"*"}})}
@@ -520,7 +521,7 @@ func withAdvisoryTopics(c *Config) {
 	g, all := *c.Access(), []string{"*"}
 	g.Permissions = &access.Permissions{Entries: append(slices.Clone(g.Permissions.Entries), access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: all, Write: all})}
 	c.Access = func() *access.Guard { return &g }
-	c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Advise.Delivery, p.Advise.IncludeBody = true, true })}
+	c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Advise.Delivery, p.Advise.IncludeBody = true, true })}
 }
 
 func TestTemporaryQueueOfAnotherUserIsPrivate(t *testing.T) {
@@ -634,7 +635,7 @@ func TestConsumerQueueWithWildcardsNeedsAdminOnAllMatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(cfg *Config) {
 			withPermissions(cfg)
-			cfg.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
+			cfg.Virtual.Topics = []policy.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
 			cfg.Access().Permissions.Entries = []access.Entry{
 				{Kind: access.Queue, Pattern: "Consumer.A.>", Read: []string{"r"}},
 				{Kind: access.Queue, Pattern: "Consumer.A.VirtualTopic.Public", Admin: []string{"r"}},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/issuer"
@@ -93,7 +94,7 @@ func TestWillsAndSessionsUseCurrentLDAPGroups(t *testing.T) {
 	for _, o := range devices {
 		o.c.Close()
 	}
-	r.until("both wills have ended", func() bool { return r.b.Totals().Count(ReasonRefused) == 1 && r.depth(q) == 2 })
+	r.until("both wills have ended", func() bool { return r.b.Totals().Count(ledger.Refused) == 1 && r.depth(q) == 2 })
 	r.wantBodies(q.Name, "first", "unchanged")
 	r.must(r.connectAs(broker.ConnInfo{ClientID: "unchanged", AsOwner: true}).c.MaySend(q))
 	wantKind(t, r.connectAs(broker.ConnInfo{ClientID: "removed", AsOwner: true}).c.MaySend(q), broker.KindSecurity)

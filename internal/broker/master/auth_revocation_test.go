@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
@@ -69,7 +70,7 @@ func TestBlockedRequestAfterARevocation(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r, revoke := rigWithRevocation(t, withPolicy(func(p *Policy) { p.QueueMessages = 1 }))
+			r, revoke := rigWithRevocation(t, withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 }))
 			root, user, result := r.login("root"), r.login("rw"), make(chan error, 1)
 			root.send(persistent(q, "1"), nil)
 			root.send(persistent(in, "input"), nil)
@@ -92,7 +93,7 @@ func TestBlockedRequestAfterARevocation(t *testing.T) {
 func TestRefusedJobHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, revoke := rigWithRevocation(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages = 3 })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 3 })}}
 		})
 		q, root := queueNamed("t.q"), r.login("root")
 		r.must(root.c.Create(q))

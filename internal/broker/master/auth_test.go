@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -34,11 +35,11 @@ func withPermissions(c *Config) {
 	users.Add("root", "pw", "r,w,a,root")
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{queues, topics, hidden, in, jobs}, Temp: &e}}
 	c.Access = func() *access.Guard { return g }
-	to := func(from, name string) Composite {
-		return Composite{Destination: queueNamed(from), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed(name)}}}
+	to := func(from, name string) policy.Composite {
+		return policy.Composite{Destination: queueNamed(from), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed(name)}}}
 	}
-	c.Virtual.Topics = []VirtualTopic{{Name: "t.virtual", Prefix: "hidden.for."}}
-	c.Virtual.Composites = []Composite{to("in.there", "hidden.there"), to("in.new", "hidden.new")}
+	c.Virtual.Topics = []policy.VirtualTopic{{Name: "t.virtual", Prefix: "hidden.for."}}
+	c.Virtual.Composites = []policy.Composite{to("in.there", "hidden.there"), to("in.new", "hidden.new")}
 }
 
 // groupNames returns the names of the groups in a bit mask.
@@ -471,7 +472,7 @@ func TestSchedulerTakesOnlyDirectRequests(t *testing.T) {
 }
 
 func TestSchedulerRepliesObeyQueueLimit(t *testing.T) {
-	a := policyRig(t, func(p *Policy) { p.QueueMessages = 1 }).connect("a")
+	a := policyRig(t, func(p *policy.Policy) { p.QueueMessages = 1 }).connect("a")
 	a.send(persistent(queueNamed("full"), "x"), nil)
 	if err := a.browseScheduled("q", queueNamed("full")); broker.KindOf(err) != broker.KindResourceLimit {
 		t.Errorf("got %v, want %v", err, broker.KindResourceLimit)
@@ -524,10 +525,10 @@ func TestAdvisoryOfWildcardSubscriptionHidesContent(t *testing.T) {
 }
 
 func TestBackfillDoesNotFollowAChangedRule(t *testing.T) {
-	rule := func(to string) Virtual {
-		return Virtual{Composites: []Composite{{Destination: queueNamed("t.orders"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed(to)}}}}}
+	rule := func(to string) policy.Virtual {
+		return policy.Virtual{Composites: []policy.Composite{{Destination: queueNamed("t.orders"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed(to)}}}}}
 	}
-	for name, after := range map[string]Virtual{"removed": {}, "retargeted": rule("t.audit")} {
+	for name, after := range map[string]policy.Virtual{"removed": {}, "retargeted": rule("t.audit")} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withPermissions(c)
@@ -552,7 +553,7 @@ func TestBackfillOfARestrictedUserHasRoutedMessages(t *testing.T) {
 			withPermissions(c)
 			p, root := c.Access().Permissions, []string{"root"}
 			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: ">", Read: root, Admin: root})
-			c.Virtual = Virtual{Composites: []Composite{{Destination: queueNamed("t.orders"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("t.audit")}}}}}
+			c.Virtual = policy.Virtual{Composites: []policy.Composite{{Destination: queueNamed("t.orders"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("t.audit")}}}}}
 		})
 		root, reader := r.login("root"), r.login("ra")
 		root.subscribe(broker.Spec{Destination: topicNamed("*.*"), DurableName: "audit"}).Close(nil)
@@ -587,7 +588,7 @@ func TestGrantCreatesTheQueueOfAWildcardConsumer(t *testing.T) {
 	var now atomic.Pointer[access.Guard]
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
-		c.Virtual.Topics = []VirtualTopic{{Name: "t.>", Prefix: "Consumer.*."}}
+		c.Virtual.Topics = []policy.VirtualTopic{{Name: "t.>", Prefix: "Consumer.*."}}
 		now.Store(c.Access())
 		c.Access = now.Load
 	})
@@ -622,12 +623,12 @@ func TestRefusalOmitsTheTopicOfAnotherUsersSubscription(t *testing.T) {
 }
 
 func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
-	limit := policyWith(func(p *Policy) {
+	limit := policyWith(func(p *policy.Policy) {
 		p.QueueMessages, p.QueueBytes, p.ProducerFlowControl, p.Advise.WhenFull = 1, 2000, false, true
 	})
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
-		c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: ">", Policy: limit}, {Pattern: "t.q", Policy: limit}}
+		c.Policies.Entries = []policy.Entry{{Kind: message.Topic, Pattern: ">", Policy: limit}, {Pattern: "t.q", Policy: limit}}
 	})
 	advisories := r.connectAs(broker.ConnInfo{Trusted: true})
 	advisories.subscribe(broker.Spec{Destination: topicNamed(broker.AdvisoryPrefix + "FULL.Topic.t.a")})

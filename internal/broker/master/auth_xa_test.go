@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -187,8 +188,8 @@ func TestRecoveryAfterSendToWiderName(t *testing.T) {
 		simulate(t, to, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withPermissions(c)
-				c.Virtual.Composites = append(c.Virtual.Composites, Composite{Destination: topicNamed("x.composite"), ForwardOnly: true,
-					Forward: []Forward{{Destination: topicNamed("t.prices")}}})
+				c.Virtual.Composites = append(c.Virtual.Composites, policy.Composite{Destination: topicNamed("x.composite"), ForwardOnly: true,
+					Forward: []policy.Forward{{Destination: topicNamed("t.prices")}}})
 				p := c.Access().Permissions
 				all := p.Entries[3] // root's entry
 				all.Kind, all.Pattern = p.Entries[1].Kind, ">"
@@ -277,7 +278,7 @@ func TestRollbackChecksTheStoredSubscriptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withPermissions(c)
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("t.in"), Forward: []Forward{{Destination: topicNamed("t.audit")}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.in"), Forward: []policy.Forward{{Destination: topicNamed("t.audit")}}}}
 		})
 		root := r.login("root")
 		root.subscribe(broker.Spec{Destination: topicNamed("t.audit"), DurableName: "s"})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -306,7 +307,7 @@ func TestRestoredSubscriptionGetsNoEarlierMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withBin(c)
-			withPolicy(func(p *Policy) { p.Recovery, p.AlwaysRetroactive = RecoverCount, true })(c)
+			withPolicy(func(p *policy.Policy) { p.Recovery, p.AlwaysRetroactive = policy.RecoverCount, true })(c)
 		})
 		c, spec := r.connect("c"), broker.Spec{Destination: topicNamed("t"), DurableName: "s"}
 		r.must(wait(t, c.subscribe(spec).Close))
@@ -322,7 +323,7 @@ func TestRestoreLeavesMessagesThatTheirExpiryWouldDestroy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withBin(c)
-			withPolicy(func(p *Policy) { p.DeadLetter.ProcessExpired = false })(c)
+			withPolicy(func(p *policy.Policy) { p.DeadLetter.ProcessExpired = false })(c)
 		})
 		c, m := r.connect(""), persistent(queueNamed("q"), "old")
 		m.Expiration = time.Now().Add(time.Second).UnixMilli()
@@ -406,7 +407,7 @@ func TestBridgeKeepsASubscriptionWithRestoredMessages(t *testing.T) {
 func TestRestoreOfANonDurableSubscriptionNeedsAConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			deadLetters(func(d *DeadLetter) { d.Kind, d.TopicForTopics = DeadLetterIndividual, true })(c)
+			deadLetters(func(d *policy.DeadLetter) { d.Kind, d.TopicForTopics = policy.DeadLetterIndividual, true })(c)
 			withBin(c)
 		})
 		c, spec := r.connect("c"), broker.Spec{Destination: topicNamed("t"), DurableName: "s", Group: broker.SharedBy("", false)}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -216,14 +218,14 @@ func TestLowerLimitAtAStartDropsIntoTheBin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, q := newRig(t, withBin), queueNamed("q")
 		r.connect("").sends(q, 1, 6)
-		r.cfg.Policies = Policies{Default: &Entry{Policy: policyWith(func(p *Policy) {
-			p.QueueMessages, p.Overflow, p.DeadLetter.Kind = 2, OverflowDropOldest, DeadLetterDiscard
+		r.cfg.Policies = policy.Set{Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+			p.QueueMessages, p.Overflow, p.DeadLetter.Kind = 2, policy.OverflowDropOldest, policy.DeadLetterDiscard
 		})}}
 		r.failover()
 		r.connect("").sends(q, 7, 7) // displaces one message, as configured
 		time.Sleep(time.Second)
 		r.wantBodies("q", "6", "7")
-		r.cfg.Policies = Policies{}
+		r.cfg.Policies = policy.Set{}
 		r.failover()
 		r.restoreAll(Change{Done: 4})
 		r.wantBodies("q", "6", "7", "1", "2", "3", "4")
@@ -231,22 +233,22 @@ func TestLowerLimitAtAStartDropsIntoTheBin(t *testing.T) {
 }
 
 func TestLowerLimitAtATransferDropsIntoTheBin(t *testing.T) {
-	for name, limit := range map[string]func(*Policy){
-		"messages": func(p *Policy) { p.QueueMessages = 2 },
-		"bytes":    func(p *Policy) { p.QueueBytes = 1 },
+	for name, limit := range map[string]func(*policy.Policy){
+		"messages": func(p *policy.Policy) { p.QueueMessages = 2 },
+		"bytes":    func(p *policy.Policy) { p.QueueBytes = 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, q := newRig(t, withBin), queueNamed("q")
 				r.connect("").sendVolatile(q, "1", "2", "3", "4", "5", "6")
-				r.cfg.Policies = defaultEntry(func(p *Policy) { limit(p); p.Overflow = OverflowDropOldest }).Policies
+				r.cfg.Policies = defaultEntry(func(p *policy.Policy) { limit(p); p.Overflow = policy.OverflowDropOldest }).Policies
 				r.transfer()
 				time.Sleep(time.Second)
 				left := int(r.depth(q))
 				if left > 2 {
 					t.Fatalf("%d messages are left", left)
 				}
-				r.cfg.Policies = Policies{}
+				r.cfg.Policies = policy.Set{}
 				r.transfer()
 				for _, d := range r.b.InBin() {
 					if _, err := r.b.RestoreFromBin(t.Context(), d.ID); err != nil {
@@ -267,15 +269,15 @@ func TestLowerLimitAtAStartOverflowsTheDLQIntoTheBin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, q := newRig(t, withBin), queueNamed("q")
 		r.connect("").sends(q, 1, 8)
-		r.cfg.Policies = Policies{Default: &Entry{Policy: policyWith(func(p *Policy) {
-			p.QueueMessages, p.Overflow = 2, OverflowDropOldest
+		r.cfg.Policies = policy.Set{Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+			p.QueueMessages, p.Overflow = 2, policy.OverflowDropOldest
 		})}}
 		r.failover()
 		r.connect("").subscribe(broker.Spec{Destination: q, Pull: true})
 		time.Sleep(time.Second)
 		r.wantBodies("q", "7", "8")
 		r.wantBodies("ActiveMQ.DLQ", "5", "6")
-		r.cfg.Policies = Policies{}
+		r.cfg.Policies = policy.Set{}
 		r.failover()
 		r.restoreAll(Change{Done: 4})
 		r.wantBodies("ActiveMQ.DLQ", "5", "6", "1", "2", "3", "4")
@@ -364,7 +366,7 @@ func TestBinReportsAnEarlyExpiry(t *testing.T) {
 			r.connect("").send(m, nil)
 			_, box, err := r.b.lookupQueue("purge", "q")
 			r.must(err)
-			x := exit{box: box, reason: ReasonPurged, toBin: true} // Purge would refuse to exceed the limit
+			x := exit{box: box, reason: ledger.Purged, toBin: true} // Purge would refuse to exceed the limit
 			r.must(errorOf(r.b.current().proposeAndWait(t.Context(), "purge", x.batch(), func(out store.Outcome, _ error) { x.applied(&out) })))
 		}
 		all := r.b.InBin()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -17,14 +18,14 @@ import (
 //   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the
 //     request is forced or a subscription owner's.
 func (ms *master) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
-	if x.reason != ReasonPurged {
+	if x.reason != ledger.Purged {
 		x.box.emptying.Add(1)
 		defer x.box.emptying.Add(-1)
 	}
 	if err := ms.moveVolatileToBin(ctx, op, x, false); err != nil {
 		return err
 	}
-	if x.reason == ReasonPurged {
+	if x.reason == ledger.Purged {
 		return propose(x)
 	}
 	return ms.withholding(op, x.box, func() error {

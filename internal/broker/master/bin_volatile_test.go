@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -339,7 +341,7 @@ func TestDeleteWhileANonPersistentMessageIsMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withBin(c)
-			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages = 1 }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages = 1 }).Policies
 		})
 		c, q := r.connect(""), queueNamed("q")
 		c.sends(queueNamed("full"), 1, 1)
@@ -359,7 +361,7 @@ func TestDeleteWhileANonPersistentMessageIsMoved(t *testing.T) {
 // the result is called.
 func (r *rig) blockedMove(name string, to message.Destination) (routed func()) {
 	m, wait := r.b.current(), make(chan struct{})
-	z := &bulkOp{box: r.queueBox(name), reason: ReasonMoved, to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
+	z := &bulkOp{box: r.queueBox(name), reason: ledger.Moved, to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
 		<-wait
 		return forwardTo(m, "move", message.Destination{}, to)(ctx, msg)
 	}}
@@ -374,7 +376,7 @@ func TestFailedMoveOfAPurgedMessage(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withBin(c)
-				c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
+				c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
 			})
 			c, q, full := r.connect(""), queueNamed("q"), queueNamed("ActiveMQ.DLQ")
 			c.sends(full, 1, 1)
@@ -404,7 +406,7 @@ func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withBin(c)
-			c.Shards, c.Policies = 1, defaultEntry(func(p *Policy) { p.QueueMessages = 2 }).Policies
+			c.Shards, c.Policies = 1, defaultEntry(func(p *policy.Policy) { p.QueueMessages = 2 }).Policies
 		})
 		c, q := r.connect(""), queueNamed("q")
 		c.sendVolatile(queueNamed("from"), "moved")

@@ -26,6 +26,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -37,7 +39,7 @@ import (
 type Config struct {
 	Name     string
 	URL      string // the URL at which clients reach the broker; used in advisories
-	Policies Policies
+	Policies policy.Set
 	Access   func() *access.Guard // returns the current users and permissions, never nil; a nil function disables access control
 	Limits   Limits
 	Bin      Bin
@@ -60,7 +62,7 @@ type Config struct {
 	OperatorRefresher func(record string) func(context.Context) (string, error)
 
 	Destinations    []message.Destination // queues and topics that Start creates
-	Virtual         Virtual
+	Virtual         policy.Virtual
 	SelectorCache   SelectorCache
 	Statistics      StatisticsPlugin
 	NoScheduler     bool // ignore the AMQ_SCHEDULED_* properties
@@ -75,25 +77,15 @@ type Config struct {
 	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
 	TempGrace    time.Duration // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
 	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
-	TraceTerm    *TraceTerm    // keeps the history after Stop; may be nil
+	TraceTerm    *trace.Term   // keeps the history after Stop; may be nil
 	RecoveryID   string        // identifies the cluster's last restore, recovery or promotion; empty: there was none
-	Stamp        Stamp
+	Stamp        policy.Stamp
 	Force        Persistence
 
 	// MasterID identifies one Start to the edges, and must be in its term record; see MarkTerm. With
 	// 0, ServeEdge refuses all edges. With Gated, the broker serves only after AwaitEdges.
 	MasterID uint64
 	Gated    bool
-}
-
-// Stamp corrects the timestamps of messages, as ActiveMQ's timeStampingBrokerPlugin does. The zero
-// value changes nothing.
-type Stamp struct {
-	On         bool          // set the timestamp from the broker's clock
-	FutureOnly bool          // keep the original times if the correction would make the message expire earlier
-	ZeroTTL    time.Duration // time to live for messages that have none; 0: they never expire
-	MaxTTL     time.Duration // upper limit for the time to live; 0: no limit
-	Network    bool          // also correct messages from other brokers
 }
 
 // Persistence overrides the delivery mode that senders choose.
@@ -148,7 +140,7 @@ func (cfg Config) withDefaults() Config {
 		cfg.Shards = 4
 	}
 	if cfg.Virtual.Topics == nil {
-		cfg.Virtual.Topics = []VirtualTopic{DefaultVirtualTopic()}
+		cfg.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 	}
 	if cfg.LoggedIn == nil {
 		cfg.LoggedIn = func(broker.ConnInfo, error) {}

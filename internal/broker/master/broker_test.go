@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -125,9 +126,9 @@ func TestUnsubscribeCountsNothing(t *testing.T) {
 
 func TestDeadLetter(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		p := DefaultPolicy()
+		p := policy.Default()
 		p.MaxRedeliveries = 2
-		c.Policies.Entries = []Entry{{Pattern: "orders.>", Policy: p}}
+		c.Policies.Entries = []policy.Entry{{Pattern: "orders.>", Policy: p}}
 	})
 	a := r.connect("")
 	d := queueNamed("orders.eu")
@@ -434,7 +435,7 @@ func TestNonPersistentBacklogSpills(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Spill = spill
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes = 4 << 10 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.PendingBytes = 4 << 10 })}
 	})
 	t.Cleanup(func() { spill.Close() })
 	a, b := r.connect(""), r.connect("")
@@ -474,7 +475,7 @@ func TestNonPersistentBacklogSpills(t *testing.T) {
 
 func TestBacklogIsOnDiskOnly(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.WindowMessages = 50 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.WindowMessages = 50 })}
 		c.Limits.Memory = 1 << 20
 	})
 	a := r.connect("")
@@ -648,7 +649,7 @@ func TestPagesThatCannotBeRead(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		broken.Store = c.Store
 		c.Store = broken
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.WindowMessages = 2 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.WindowMessages = 2 })}
 	})
 	a := r.connect("")
 	a.sends(queueNamed("q"), 1, 5)
@@ -673,7 +674,7 @@ func (s *brokenStore) Load(q store.QueueID, after store.Pos, n, maxBytes int) ([
 // until it exceeds the limit.
 func TestRejectIsRedeliveredByPolicy(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
 			p.MaxRedeliveries, p.RedeliveryDelay = 1, time.Millisecond
 		})}
 	})

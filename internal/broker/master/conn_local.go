@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -52,7 +53,7 @@ type connection struct {
 	room      *queue.ByteBudget // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once
 	opened    atomic.Uint64     // counts how often space became available in the byte budget
 	stats     counters
-	label     *traceLabel
+	label     *trace.Label
 	refusals  refusals
 
 	formerID, formerClient string // see precede

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -97,14 +99,14 @@ const createDLQOp = "create dead letter queue"
 
 // A quota counts the destinations that match a policy with MaxDestinations.
 type quota struct {
-	entry          *Entry
+	entry          *policy.Entry
 	queues, topics int
 }
 
-// quotas returns a quota for each policy that has MaxDestinations.
-func (ps *Policies) quotas() []quota {
+// quotasOf returns a quota for each policy that has MaxDestinations.
+func quotasOf(ps *policy.Set) []quota {
 	var all []quota
-	add := func(e *Entry) {
+	add := func(e *policy.Entry) {
 		if e != nil && e.Policy.MaxDestinations > 0 {
 			all = append(all, quota{entry: e})
 		}
@@ -121,7 +123,7 @@ func (ps *Policies) quotas() []quota {
 func (d *registry) count(to message.Destination, n int) {
 	for i := range d.quotas {
 		switch q := &d.quotas[i]; {
-		case !q.entry.matches(to) || broker.IsAdvisory(to):
+		case !q.entry.Matches(to) || broker.IsAdvisory(to):
 		case to.Kind.IsTopic():
 			q.topics += n
 		default:
@@ -136,7 +138,7 @@ func (ms *master) mayAdd(op string, d message.Destination) error {
 	if len(ms.registry.quotas) == 0 || op == createDLQOp || broker.IsAdvisory(d) {
 		return nil
 	}
-	e := ms.rules().Policies.entry(d)
+	e := ms.rules().Policies.EntryFor(d)
 	for _, q := range ms.registry.quotas {
 		n := q.queues
 		if d.Kind.IsTopic() {
@@ -144,22 +146,10 @@ func (ms *master) mayAdd(op string, d message.Destination) error {
 		}
 		if q.entry == e && n >= e.Policy.MaxDestinations {
 			return broker.Errorf(broker.KindResourceLimit, op, "cannot create %s: maxDestinations of the policy for %q is %d, and %d exist",
-				d, e.pattern(), e.Policy.MaxDestinations, n)
+				d, e.EffectivePattern(), e.Policy.MaxDestinations, n)
 		}
 	}
 	return nil
-}
-
-// pattern returns the pattern of an entry. The default entry matches everything.
-func (e *Entry) pattern() string {
-	if e.Pattern == "" {
-		return ">"
-	}
-	return e.Pattern
-}
-
-func (e *Entry) matches(d message.Destination) bool {
-	return (e.Kind == 0 || e.Kind == d.Kind) && Match(e.pattern(), d.Name)
 }
 
 // deletionTimeout is how long a sender waits for the outcome of a queue's deletion. A deletion
@@ -365,7 +355,7 @@ func (ms *master) offlineTime(s *store.Subscription) int64 {
 }
 
 // inactiveTime is how long a destination may be unused, in milliseconds.
-func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, minInactive).Milliseconds() }
+func inactiveTime(p *policy.Policy) int64 { return max(p.InactiveTimeout, minInactive).Milliseconds() }
 
 // inactive reports whether a queue may be deleted. The queue of an MQTT session is a subscription, and ends with that session.
 // The session may be unknown here, because it is at a bridged broker or its client has not yet followed a migration.
@@ -417,7 +407,7 @@ func (ms *master) collectQueue(b *mailbox) {
 		ms.restore(b, ended)
 		return
 	}
-	x := exit{box: b, reason: ReasonDeleted, onlyEmpty: true}
+	x := exit{box: b, reason: ledger.Deleted, onlyEmpty: true}
 	_, err := ms.proposeDeletion(ms.ctx, "delete inactive queue", &x, func(out store.Outcome, err error) {
 		if err != nil || out.Code != store.Done {
 			ms.restore(b, ended)
@@ -469,7 +459,7 @@ func (ms *master) restore(b *mailbox, done chan struct{}) {
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		defer close(done)
 		if b.deleted.Load() {
-			b.shard.forget(b, ReasonDeleted) // the queue has no non-persistent messages
+			b.shard.forget(b, ledger.Deleted) // the queue has no non-persistent messages
 			if info, ok := ms.cfg.Store.Queue(b.id); ok {
 				b.tail = max(b.tail, uint64(info.Last))
 			}
@@ -513,7 +503,7 @@ func (ms *master) resend(b *mailbox, m *message.Message) {
 			return
 		}
 		for _, m := range reg.takeResent(name) {
-			ms.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
+			ms.notEnqueued(ledger.DestinationDeleted, b.dest, nil, m, nil)
 			ms.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted and cannot be created again", "queue", name, "err", err)
 		}
 	})
@@ -611,7 +601,7 @@ func (ms *master) forgetTopic(op, name string) error {
 // collectDurable deletes a durable subscription that was offline for too long.
 func (ms *master) collectDurable(b *mailbox) {
 	const op = "delete idle subscription"
-	err := ms.dropDurable(ms.ctx, op, exit{box: b, reason: ReasonSubscriptionExpired})
+	err := ms.dropDurable(ms.ctx, op, exit{box: b, reason: ledger.SubscriptionExpired})
 	switch {
 	case err == nil:
 		ms.cfg.Logger.Info(fmt.Sprintf("Destroying durable subscriber due to inactivity: %s, %s", b.durable.Client, b.durable.Name),

@@ -12,6 +12,8 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -29,8 +31,8 @@ func TestDestinationsAtStart(t *testing.T) {
 
 func TestMaxDestinations(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.MaxDestinations = 1 })}
-		c.Policies.Entries = []Entry{{Pattern: "few.>", Policy: policyWith(func(p *Policy) { p.MaxDestinations = 2 })}}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.MaxDestinations = 1 })}
+		c.Policies.Entries = []policy.Entry{{Pattern: "few.>", Policy: policyWith(func(p *policy.Policy) { p.MaxDestinations = 2 })}}
 	})
 	a := r.connect("")
 	for _, name := range []string{"few.1", "few.2", "few.1"} {
@@ -115,7 +117,7 @@ func TestCommitToADeletedQueue(t *testing.T) {
 	a.send(persistent(queueNamed("other"), "2"), tx)
 	a.send(persistent(queueNamed("q"), "3"), tx)
 	var b store.Batch
-	x := exit{box: r.queueBox("q"), reason: ReasonDeleted}
+	x := exit{box: r.queueBox("q"), reason: ledger.Deleted}
 	x.log(&b)
 	r.st.Propose(&b, func(res store.Result, _ error) { x.applied(&res.Ops[0]) })
 	err = wait(t, tx.Commit)
@@ -152,7 +154,7 @@ func (c *clock) advance(by time.Duration) { c.ms.Add(by.Milliseconds()) }
 func withGC(c *clock, more func(*Config)) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Now, cfg.GCPeriod = c.now, time.Hour
-		cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.GCInactive, p.InactiveTimeout = true, 10*time.Second })}
+		cfg.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.GCInactive, p.InactiveTimeout = true, 10*time.Second })}
 		if more != nil {
 			more(cfg)
 		}
@@ -526,7 +528,7 @@ func TestSendToAListDuringADeletion(t *testing.T) {
 		r.must(o.c.Create(queueNamed("b")))
 		c.advance(11 * time.Second)
 		m := r.b.current()
-		change, err := m.runMove(t.Context(), "move", Selection{}, &bulkOp{box: r.queueBox("src"), reason: ReasonMoved,
+		change, err := m.runMove(t.Context(), "move", Selection{}, &bulkOp{box: r.queueBox("src"), reason: ledger.Moved,
 			to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
 				defer r.sweep()
 				return forwardTo(m, "move", message.Destination{}, queueNamed("a,b"))(ctx, msg)
@@ -542,7 +544,7 @@ func TestFailedCollectionKeepsAConsumerQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c clock
 		r := newRig(t, withGC(&c, func(c *Config) {
-			c.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
+			c.Virtual.Topics = []policy.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
 		}))
 		o, q, topic := r.connect(""), queueNamed("Consumer.A.VirtualTopic.X"), topicNamed("VirtualTopic.X")
 		r.must(o.c.Create(q))
@@ -582,7 +584,7 @@ func TestCommitDuringACollectionFreesItsSpace(t *testing.T) {
 
 func TestTopicOfADurableSubscriptionIsLimited(t *testing.T) {
 	for key, limit := range map[string]func(*Config){
-		"maxDestinations of the policy": func(c *Config) { c.Policies = defaultEntry(func(p *Policy) { p.MaxDestinations = 1 }).Policies },
+		"maxDestinations of the policy": func(c *Config) { c.Policies = defaultEntry(func(p *policy.Policy) { p.MaxDestinations = 1 }).Policies },
 		"usage.maxDestinations":         func(c *Config) { c.Limits.Quotas = &limits.Quotas{Destinations: 1} },
 		"usage.maxDestinationsPerUser":  func(c *Config) { c.Limits.Quotas = &limits.Quotas{UserDestinations: limits.PerUser{Default: 1}} },
 	} {

@@ -75,7 +75,7 @@ func (d *registry) load(ms *master) {
 	d.durables, d.patterns, d.watchers = map[string]*durableList{}, map[string]*durableList{}, watchers{}
 	d.pinned = map[*subscription]struct{}{}
 	d.resources.init(ms.cfg.Limits.Quotas)
-	d.quotas = ms.rules().Policies.quotas()
+	d.quotas = quotasOf(&ms.rules().Policies)
 	d.creating, d.routes = map[string]chan struct{}{}, map[message.Destination]*route{}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -549,7 +549,7 @@ func (x *nameIndex) matching(pattern string) iter.Seq[string] {
 		prefix := wildcard.Prefix(pattern)
 		if prefix != "" {
 			for name := range x.withPrefix(prefix) { // "a.>" matches "a"
-				if name == prefix && Match(pattern, name) && !yield(name) {
+				if name == prefix && wildcard.Match(pattern, name) && !yield(name) {
 					return
 				}
 				break
@@ -557,7 +557,7 @@ func (x *nameIndex) matching(pattern string) iter.Seq[string] {
 			prefix += "."
 		}
 		for name := range x.withPrefix(prefix) {
-			if Match(pattern, name) && !yield(name) {
+			if wildcard.Match(pattern, name) && !yield(name) {
 				return
 			}
 		}
@@ -580,7 +580,7 @@ func (x *nameIndex) overlapping(pattern string) iter.Seq[string] {
 				}
 			}
 			for name := range x.withPrefix(literal) {
-				if name == literal && Match(pattern, name) && !yield(name) {
+				if name == literal && wildcard.Match(pattern, name) && !yield(name) {
 					return
 				}
 				break

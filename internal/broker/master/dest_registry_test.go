@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -179,7 +180,7 @@ func TestRetainedConvertsPathSeparators(t *testing.T) {
 
 func TestRetainedConvertsPathSeparatorsOnAnEdge(t *testing.T) {
 	simulate(t, "a/b", func(t *testing.T) {
-		c := newEdgeRig(t, Virtual{PathSeparators: "/"}).connectToEdge()
+		c := newEdgeRig(t, policy.Virtual{PathSeparators: "/"}).connectToEdge()
 		c.sendRetained("a/b", "1", 0)
 		if c.c.Retained(topicNamed("a/b")) == nil {
 			t.Error("the topic has no retained message")

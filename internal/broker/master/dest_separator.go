@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -100,17 +101,17 @@ func (c *localConn) storedSpelling(spec *broker.Spec) message.Destination {
 }
 
 // queueAlias returns the alias of a consumer queue of v, and reports whether the queue has one.
-func (ms *master) queueAlias(v *VirtualTopic, queue string) (string, bool) {
+func (ms *master) queueAlias(v *policy.VirtualTopic, queue string) (string, bool) {
 	if !ms.unconverted(queue) {
 		return "", false
 	}
 	rest, ok := strings.CutPrefix(queue, v.Prefix)
 	if !ok {
-		_, rest, _ = cutElements(queue, strings.Count(v.Prefix, "."))
+		_, rest, _ = wildcard.CutElements(queue, strings.Count(v.Prefix, "."))
 	}
 	topic := strings.TrimSuffix(rest, v.Postfix)
 	alias := strings.TrimSuffix(queue, rest) + broker.JoinWithDots(topic, ms.cfg.Virtual.PathSeparators) + rest[len(topic):]
-	return alias, ms.unconverted(topic) && hasWildcard(alias) == hasWildcard(queue) && v.feeds(alias)
+	return alias, ms.unconverted(topic) && hasWildcard(alias) == hasWildcard(queue) && v.Feeds(alias)
 }
 
 // queueAliases returns the aliases that a queue has under the given virtual topics.

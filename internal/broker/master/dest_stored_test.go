@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 )
 
@@ -158,7 +159,7 @@ func TestReloadKeepsAnOperatorsTopic(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
 		r, topic := newRig(t, withPermissions), topicNamed("t.created")
 		r.must(r.b.Create(t.Context(), topic))
-		r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 100 }))
+		r.reload(defaultEntry(func(p *policy.Policy) { p.MaxDestinations = 100 }))
 		synctest.Wait()
 		r.failover()
 		synctest.Wait()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -216,10 +217,10 @@ func (ms *master) consumersOfTemp(d message.Destination) int64 {
 	return 0
 }
 
-func (ms *master) deleteTemp(d message.Destination) { ms.deleteTempFor(d, ReasonTemporaryDeleted) }
+func (ms *master) deleteTemp(d message.Destination) { ms.deleteTempFor(d, ledger.TemporaryDeleted) }
 
 // deleteTempFor deletes a temporary destination. Its messages exit with the given reason.
-func (ms *master) deleteTempFor(d message.Destination, reason Reason) {
+func (ms *master) deleteTempFor(d message.Destination, reason ledger.Reason) {
 	inGrace := ms.inTempGrace()
 	ms.registry.mu.Lock()
 	ms.detached.noteDeletedLocked(d, inGrace)
@@ -230,7 +231,7 @@ func (ms *master) deleteTempFor(d message.Destination, reason Reason) {
 }
 
 // releaseTemp releases the *mailbox or *topic of a temporary destination that has left the registry.
-func (ms *master) releaseTemp(d message.Destination, x any, reason Reason) {
+func (ms *master) releaseTemp(d message.Destination, x any, reason ledger.Reason) {
 	switch x := x.(type) {
 	case *mailbox:
 		ms.registry.resources.release(&x.charge)
@@ -310,7 +311,7 @@ func (c *localConn) endTempWithConn(d message.Destination) {
 	switch expected := c.expected.Load(); {
 	case expected && c.returns() && c.detachTemp(d):
 	case expected && c.master.handover.begun.Load():
-		c.master.deleteTempFor(d, ReasonNotHandedOver)
+		c.master.deleteTempFor(d, ledger.NotHandedOver)
 	case c.Info().Via != "" && c.parkMirror(d):
 	default:
 		c.master.deleteTemp(d)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -74,7 +76,7 @@ func (s *shard) loadForMove(box *mailbox, e *queue.Entry, fn func(*message.Messa
 		if len(p.entries) == 0 {
 			// The message no longer exists. If it was persistent, it was counted when it left the
 			// store. If it was non-persistent and offloaded to disk, it is lost.
-			s.settleMoved(&exit{box: box, entry: e, reason: ReasonSpillLost})
+			s.settleMoved(&exit{box: box, entry: e, reason: ledger.SpillLost})
 			return
 		}
 		fn(p.entries[0].Value.(*message.Message))
@@ -114,7 +116,7 @@ func (b *mailbox) endRead(e *queue.Entry) {
 // moveMessageToDLQ continues moveToDLQ. bare means that m lacks its body.
 func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause) {
 	if cause == queue.AfterPurge {
-		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ReasonPurged, bin: box.purgeBin})
+		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ledger.Purged, bin: box.purgeBin})
 		return
 	}
 	fate := box.fateOf(e, m, cause)
@@ -149,7 +151,7 @@ func (b *dlqMove) passOnStartExcess() {
 	b.startExcess = false // the move may be retried
 	v := storedVolume(b.entry, b.letter)
 	for _, box := range b.to.boxes {
-		if box.policy().Overflow == OverflowDropOldest {
+		if box.policy().Overflow == policy.OverflowDropOldest {
 			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.startExcess = box.startExcess.plus(v) }})
 		}
 	}
@@ -182,7 +184,7 @@ func (ms *master) keepsOriginIn(d, from message.Destination, m *message.Message)
 	if !hasFailed(m) || m.Original.IsZero() || ms.isDLQ(m.Original) || from != m.Destination && !ms.onlyCopy(from, m) {
 		return false
 	}
-	return ms.isDLQ(d) || d == ms.policy(d).DeadLetter.shared() || ms.isDLQ(m.Destination) && ms.onlyCopy(d, m)
+	return ms.isDLQ(d) || d == sharedQueueOf(&ms.policy(d).DeadLetter) || ms.isDLQ(m.Destination) && ms.onlyCopy(d, m)
 }
 
 // onlyCopy reports whether the rules store m nowhere but in the queue d.
@@ -224,11 +226,11 @@ func (s *shard) addResolved(b dlqMove, g dlqTarget) {
 
 // deadLetterReasons maps each cause to two exit reasons: one if the message is dead-lettered, and
 // one if it is discarded.
-var deadLetterReasons = [...]struct{ moved, discarded Reason }{
-	queue.Expired:   {ReasonExpired, ReasonExpiredDiscarded},
-	queue.Exhausted: {ReasonRedeliveryLimit, ReasonFailedDiscarded},
-	queue.Rejected:  {ReasonRejected, ReasonFailedDiscarded},
-	queue.Overflow:  {ReasonQueueFull, ReasonQueueFullDiscarded},
+var deadLetterReasons = [...]struct{ moved, discarded ledger.Reason }{
+	queue.Expired:   {ledger.Expired, ledger.ExpiredDiscarded},
+	queue.Exhausted: {ledger.RedeliveryLimit, ledger.FailedDiscarded},
+	queue.Rejected:  {ledger.Rejected, ledger.FailedDiscarded},
+	queue.Overflow:  {ledger.QueueFull, ledger.QueueFullDiscarded},
 }
 
 // nonPersistent reports whether the dead letter policy treats a message as non-persistent. In a
@@ -236,12 +238,6 @@ var deadLetterReasons = [...]struct{ moved, discarded Reason }{
 // decides.
 func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
 	return e.Volatile && (b.dest.Kind != message.TempQueue || !m.Persistent)
-}
-
-// discards reports whether p discards an undeliverable message.
-func (p *DeadLetter) discards(volatile bool, cause queue.Cause) bool {
-	return p.Kind == DeadLetterDiscard || volatile && !p.ProcessNonPersistent ||
-		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
 }
 
 // A letterFate holds the origin, destination and time to live of a dead letter, or records that the message is discarded.
@@ -260,47 +256,37 @@ func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) 
 	volatile, p, from := b.nonPersistent(e, m), b.policy().DeadLetter, b.destination(m)
 	if b.durable != nil && b.wildcard && !b.shard.master.rules().Policies.Drop.All {
 		names, found := b.topicsOf(m), false
-		if len(names) == 0 && p.discards(volatile, cause) { // the rules have changed, so the topic is unknown
-			p = DefaultPolicy().DeadLetter
+		if len(names) == 0 && p.Discards(volatile, cause) { // the rules have changed, so the topic is unknown
+			p = policy.Default().DeadLetter
 		}
 		ordinary := slices.DeleteFunc(slices.Clone(names), message.IsReservedTopic) // first, because the subscriber may skip a retry under another name
 		for _, name := range append(ordinary, names...) {
-			if own := b.topicDeadLetter(name, cause); !own.discards(volatile, cause) && (!found || own.keepsLonger(&p)) {
+			if own := b.topicDeadLetter(name, cause); !own.Discards(volatile, cause) && (!found || own.KeepsLonger(&p)) {
 				if p, found = own, true; !from.Composite() { // the list of a bridge's subscription stays whole
 					from = message.Destination{Kind: message.Topic, Name: name}
 				}
 			}
 		}
 	}
-	if p.discards(volatile, cause) {
+	if p.Discards(volatile, cause) {
 		return letterFate{discarded: true}
 	}
 	return letterFate{from: from, to: b.deadLettersTo(&p, e, m, from, cause), life: p.Expiration}
 }
 
-// keepsLonger reports whether p keeps the dead letter of a topic longer than other does. A dead letter topic may have
-// no subscriber.
-func (p *DeadLetter) keepsLonger(other *DeadLetter) bool {
-	toTopic := func(p *DeadLetter) bool { return p.Kind == DeadLetterIndividual && p.TopicForTopics }
-	if toTopic(p) != toTopic(other) {
-		return toTopic(other)
-	}
-	return other.Expiration > 0 && (p.Expiration <= 0 || p.Expiration > other.Expiration)
-}
-
 // topicDeadLetter returns the dead letter policy of one topic of a subscription. If the limits of that topic might not
 // have removed the message, the result keeps it.
-func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) DeadLetter {
+func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) policy.DeadLetter {
 	sub, topic := b.policy(), b.shard.master.policy(message.Destination{Kind: message.Topic, Name: name})
 	asStrict := func(limit, other int64) bool { return other <= 0 || limit > 0 && limit <= other }
 	p := topic.DeadLetter
 	switch {
 	case cause == queue.Expired, cause == queue.Rejected && topic.RedeliveryDelay <= 0:
-	case cause == queue.Overflow && topic.Overflow == OverflowDropOldest && asStrict(topic.QueueMessages, sub.QueueMessages) && asStrict(topic.QueueBytes, sub.QueueBytes):
+	case cause == queue.Overflow && topic.Overflow == policy.OverflowDropOldest && asStrict(topic.QueueMessages, sub.QueueMessages) && asStrict(topic.QueueBytes, sub.QueueBytes):
 	case (cause == queue.Exhausted || cause == queue.Rejected && sub.RedeliveryDelay > 0) && asStrict(int64(topic.MaxRedeliveries)+1, int64(sub.MaxRedeliveries)+1):
 	default:
-		if p.Kind == DeadLetterDiscard {
-			p = DefaultPolicy().DeadLetter
+		if p.Kind == policy.DeadLetterDiscard {
+			p = policy.Default().DeadLetter
 		}
 		p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, true, false, 0
 	}
@@ -312,19 +298,19 @@ func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) DeadLetter {
 // letter queue, because each individual dead letter queue would otherwise create the next, without
 // end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
 // has no destination.
-func (b *mailbox) deadLettersTo(p *DeadLetter, e *queue.Entry, m *message.Message, from message.Destination, cause queue.Cause) message.Destination {
+func (b *mailbox) deadLettersTo(p *policy.DeadLetter, e *queue.Entry, m *message.Message, from message.Destination, cause queue.Cause) message.Destination {
 	if discard, _ := m.Property(message.DiscardOnExpiry); discard == true && cause == queue.Expired {
 		if id, limited := m.Property(session.ExpiryOf); !limited || id == m.ID {
 			return message.Destination{}
 		}
 	}
-	if (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
+	if (p.Kind == policy.DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
 		return message.Destination{}
 	}
 	to := b.shard.master.deadLetterDestination(p, b, from)
 	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to) ||
 		mayCirculate(m, b.recipientsOf(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause))) {
-		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
+		to = sharedQueueOf(p) // with wildcard subscribers, each round through a topic would multiply the copies
 	}
 	if to == b.dest && b.durable == nil {
 		return message.Destination{}
@@ -344,12 +330,12 @@ func (b *mailbox) recipientsOf(e *queue.Entry, m *message.Message, fate letterFa
 func (ms *master) unroutableLetter(m *message.Message, cause error) *message.Message {
 	rt, err := ms.plannedRoute(m.Destination)
 	persistent := m.Persistent || err == nil && rt.persistent
-	var p *DeadLetter
+	var p *policy.DeadLetter
 	parts, _ := m.Destination.Split() // the send has checked the list
 	for _, one := range parts {
 		own := ms.policy(one).DeadLetter
 		own.TopicForQueues, own.TopicForTopics = false, false // a topic without a subscriber would drop the message
-		if !own.discards(!persistent && !ms.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected) && (p == nil || own.keepsLonger(p)) {
+		if !own.Discards(!persistent && !ms.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected) && (p == nil || own.KeepsLonger(p)) {
 			p = &own
 		}
 	}
@@ -373,10 +359,10 @@ func (b *mailbox) isTopicSubscriber() bool { return b.dest.Kind.IsTopic() && b.d
 // instead of a longer name.
 const maxDLQName = 1024
 
-// shared returns the shared dead letter queue.
-func (p *DeadLetter) shared() message.Destination {
+// sharedQueueOf returns the shared dead letter queue.
+func sharedQueueOf(p *policy.DeadLetter) message.Destination {
 	if p.Queue == "" || len(p.Queue) > store.MaxName { // a queue with that name cannot be created
-		return message.Destination{Kind: message.Queue, Name: DefaultPolicy().DeadLetter.Queue}
+		return message.Destination{Kind: message.Queue, Name: policy.Default().DeadLetter.Queue}
 	}
 	return message.Destination{Kind: message.Queue, Name: p.Queue}
 }
@@ -384,26 +370,26 @@ func (p *DeadLetter) shared() message.Destination {
 // deadLetterDestination applies p to a message of b whose origin is from. No limit refuses a dead letter queue. Once half of
 // the destinations exist, a new one therefore needs a source that bounds their number; see deadLetterCreator. Other letters
 // share one queue. It has the strategy's affixes, because the shared dead letter queue can have other readers and limits.
-func (ms *master) deadLetterDestination(p *DeadLetter, b *mailbox, from message.Destination) message.Destination {
-	to, reg := ms.confined(p.destinationFor(b, from.Name)), &ms.registry
-	if to.Kind != message.Queue || to == p.shared() || !reg.resources.halfOfDestinations() || reg.has(to) {
+func (ms *master) deadLetterDestination(p *policy.DeadLetter, b *mailbox, from message.Destination) message.Destination {
+	to, reg := ms.confined(b.deadLetterDestination(p, from.Name)), &ms.registry
+	if to.Kind != message.Queue || to == sharedQueueOf(p) || !reg.resources.halfOfDestinations() || reg.has(to) {
 		return to
 	}
 	limitsUsers := reg.resources.limit[resDestination].user != nil
-	if p.PerDurable && b.durable != nil || limitsUsers && (ms.rules().Policies.deadLetterTo(from) || !reg.has(from)) {
+	if p.PerDurable && b.durable != nil || limitsUsers && (ms.rules().Policies.DeadLetterTo(from) || !reg.has(from)) {
 		common := *p
 		common.PerDurable = false
-		return common.destinationFor(b, "Quorate.Overflow")
+		return b.deadLetterDestination(&common, "Quorate.Overflow")
 	}
 	return to
 }
 
-// destinationFor returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an
+// deadLetterDestination returns the destination that p gives a dead letter of the mailbox. As in ActiveMQ, an
 // individual name consists of the prefix, the source name, ".client:name" for a durable
 // subscription if PerDurable is set, and the suffix.
-func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destination {
-	shared := p.shared()
-	if p.Kind != DeadLetterIndividual || b.dest.Kind.IsTemp() { // any client can choose any temporary name
+func (b *mailbox) deadLetterDestination(p *policy.DeadLetter, source string) message.Destination {
+	shared := sharedQueueOf(p)
+	if p.Kind != policy.DeadLetterIndividual || b.dest.Kind.IsTemp() { // any client can choose any temporary name
 		return shared
 	}
 	prefix, suffix, topic := p.QueuePrefix, p.QueueSuffix, p.TopicForQueues
@@ -434,7 +420,7 @@ func (b *mailbox) isDLQ() bool {
 	rules := b.shard.master.rules()
 	known := b.dlqCache.Load()
 	if known>>1 != rules.serial {
-		if known = rules.serial << 1; rules.Policies.isDLQ(b.dest.Name) {
+		if known = rules.serial << 1; rules.Policies.IsDLQ(b.dest.Name) {
 			known |= 1
 		}
 		b.dlqCache.Store(known)
@@ -443,48 +429,7 @@ func (b *mailbox) isDLQ() bool {
 }
 
 func (ms *master) isDLQ(d message.Destination) bool {
-	return d.Kind == message.Queue && ms.rules().Policies.isDLQ(d.Name)
-}
-
-// isDLQ reports whether any policy sends dead letters to the named queue.
-func (ps *Policies) isDLQ(name string) bool {
-	return ps.deadLetterTo(message.Destination{Kind: message.Queue, Name: name})
-}
-
-// deadLetterTo reports whether any policy sends dead letters to a queue or topic.
-func (ps *Policies) deadLetterTo(d message.Destination) bool {
-	if ps.Default == nil {
-		p := DefaultPolicy()
-		if p.DeadLetter.uses(d) {
-			return true
-		}
-	} else if ps.Default.Policy.DeadLetter.uses(d) {
-		return true
-	}
-	for i := range ps.Entries {
-		if ps.Entries[i].Policy.DeadLetter.uses(d) {
-			return true
-		}
-	}
-	return false
-}
-
-func (p *DeadLetter) uses(d message.Destination) bool {
-	switch topic := d.Kind.IsTopic(); p.Kind {
-	case DeadLetterDiscard:
-		return false
-	case DeadLetterIndividual:
-		return p.TopicForQueues == topic && hasAffixes(d.Name, p.QueuePrefix, p.QueueSuffix) ||
-			p.TopicForTopics == topic && hasAffixes(d.Name, p.TopicPrefix, p.TopicSuffix)
-	}
-	return d == message.Destination{Kind: message.Queue, Name: p.Queue}
-}
-
-// hasAffixes reports whether name has the prefix and the suffix. At least one of the two must be
-// non-empty.
-func hasAffixes(name, prefix, suffix string) bool {
-	return prefix+suffix != "" && len(name) > len(prefix)+len(suffix) &&
-		strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
+	return d.Kind == message.Queue && ms.rules().Policies.IsDLQ(d.Name)
 }
 
 // minimalDeadLetter shortens a dead letter whose header is too long. It removes the properties that
@@ -602,7 +547,7 @@ func (ms *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, 
 func (b *dlqMove) forward() {
 	g := &b.to
 	rt := g.route
-	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ReasonExpired || b.reason == ReasonQueueFull) {
+	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ledger.Expired || b.reason == ledger.QueueFull) {
 		return // a dead letter that expired or overflowed again is not forwarded: such a cycle needs no consumer, and each round would multiply the copies
 	}
 	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.targets, func(l target) bool { return l.box == b.box }) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -294,8 +295,8 @@ func (ms *master) canRetry(m *message.Message) bool {
 // A stored dead letter can name those as its origin, if it was a scheduled message that could not be routed.
 func (ms *master) isTarget(d message.Destination) bool {
 	rt, err := ms.plannedRoute(d)
-	diverted := slices.ContainsFunc(ms.rules().Virtual.Composites, func(c Composite) bool { // not only a part of a wildcard
-		return c.ForwardOnly && c.covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
+	diverted := slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool { // not only a part of a wildcard
+		return c.ForwardOnly && c.Covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
 	})
 	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }))
 }

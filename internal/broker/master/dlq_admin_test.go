@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -276,7 +277,7 @@ func TestRetryRoutesWhatNoQueueHasHeld(t *testing.T) {
 			allowed := false
 			r := newRig(t, func(c *Config) {
 				c.OperatorMaySend = func(string) bool { return allowed }
-				c.Virtual.Composites = []Composite{{Destination: queueNamed("both"), ForwardOnly: true, Forward: []Forward{{queueNamed("a"), ""}, {queueNamed("b"), ""}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("both"), ForwardOnly: true, Forward: []policy.Forward{{queueNamed("a"), ""}, {queueNamed("b"), ""}}}}
 			})
 			if _, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed(to), "1").With(propDelay, int64(1000))); err != nil {
 				t.Fatal(err)
@@ -295,9 +296,9 @@ func TestRetryAppliesTheRulesOnce(t *testing.T) {
 		simulate(t, to.Name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.OperatorMaySend = func(string) bool { return false }
-				c.Virtual.Composites = []Composite{
-					{Destination: topicNamed("t"), Forward: []Forward{{queueNamed("a"), ""}}},
-					{Destination: queueNamed("a"), Forward: []Forward{{queueNamed("b"), ""}}},
+				c.Virtual.Composites = []policy.Composite{
+					{Destination: topicNamed("t"), Forward: []policy.Forward{{queueNamed("a"), ""}}},
+					{Destination: queueNamed("a"), Forward: []policy.Forward{{queueNamed("b"), ""}}},
 				}
 			})
 			if _, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(to, "1").With(propDelay, int64(1000))); err != nil {
@@ -357,7 +358,7 @@ func TestMirrorSeesARetryThatIsOnlyRetained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.OperatorMaySend = func(string) bool { return false }
-			c.Virtual.Mirror = &Mirror{Prefix: "mirror.", Stage: 1}
+			c.Virtual.Mirror = &policy.Mirror{Prefix: "mirror.", Stage: 1}
 			withRetainingQueue(c)
 		})
 		audit := r.connect("audit")
@@ -377,7 +378,7 @@ func TestRetryOfAWildcardSubscriptionAfterAReload(t *testing.T) {
 	for _, from := range []message.Destination{queueNamed("orders"), topicNamed("orders")} {
 		simulate(t, from.String(), func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Virtual.Composites = []Composite{{Destination: from, Forward: []Forward{{Destination: topicNamed("audit.orders")}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: from, Forward: []policy.Forward{{Destination: topicNamed("audit.orders")}}}}
 			})
 			spec := broker.Spec{Destination: topicNamed("audit.>"), DurableName: "s"}
 			audit, worker := r.connect("audit"), r.connect("")
@@ -408,8 +409,8 @@ func TestRetryThroughTwoDeadLetterQueues(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Kind: spec.Destination.Kind, Pattern: "orders", Policy: policyWith(func(p *Policy) {
-					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicPrefix = DeadLetterIndividual, "DLQ.", "DLQ."
+				c.Policies.Entries = []policy.Entry{{Kind: spec.Destination.Kind, Pattern: "orders", Policy: policyWith(func(p *policy.Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicPrefix = policy.DeadLetterIndividual, "DLQ.", "DLQ."
 				})}}
 			})
 			first := r.connect("a")
@@ -448,8 +449,8 @@ func TestDeadLetterWithoutACauseKeepsItsOrigin(t *testing.T) {
 	for _, how := range []string{"moved", "rejected"} {
 		simulate(t, how, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *Policy) {
-					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = DeadLetterIndividual, "DLQ."
+				c.Policies.Entries = []policy.Entry{{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, "DLQ."
 				})}}
 			})
 			m := persistent(queueNamed("DLQ.q"), "1").With(propExpiration, int64(0))
@@ -498,7 +499,7 @@ func TestDeadLetterOfAJobFollowsTheRules(t *testing.T) {
 		simulate(t, to.Name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.OperatorMaySend = func(string) bool { return false }
-				c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: to}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: to}}}}
 			})
 			_, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed("q"), "1").With(propDelay, int64(1000)))
 			r.must(err)
@@ -516,8 +517,10 @@ func TestRefusedJobStaysOutOfItsTarget(t *testing.T) {
 			withPermissions(c)
 			guard.Store(c.Access())
 			c.Access = guard.Load
-			deadLetters(func(p *DeadLetter) { p.Kind, p.QueuePrefix, p.QueueSuffix = DeadLetterIndividual, "", ".DLQ" })(c)
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("t.a.in"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("t.work")}}}}
+			deadLetters(func(p *policy.DeadLetter) {
+				p.Kind, p.QueuePrefix, p.QueueSuffix = policy.DeadLetterIndividual, "", ".DLQ"
+			})(c)
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.a.in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("t.work")}}}}
 		})
 		r.login("rwa").send(persistent(queueNamed("t.a.>"), "refused").With(propDelay, int64(1000)), nil)
 		r.login("root").send(persistent(queueNamed("t.work"), "allowed"), nil)
@@ -532,7 +535,7 @@ func TestRefusedJobHasForcedPersistence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.OperatorMaySend = func(string) bool { return false }
-			c.Policies.Entries = []Entry{{Pattern: "q", Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: policy.Default(), Interceptor: policy.Interceptor{ForcePersistent: true}}}
 		})
 		_, err := r.b.Post(WithOperator(t.Context(), "user"), volatileMessage(queueNamed("q"), "1").With(propDelay, int64(1000)))
 		r.must(err)
@@ -548,8 +551,8 @@ func TestRefusedJobFollowsIndividualRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.OperatorMaySend = func(string) bool { return false }
-			deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual })(c)
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("ActiveMQ.DLQ.Queue.>"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("failed")}}}}
+			deadLetters(func(p *policy.DeadLetter) { p.Kind = policy.DeadLetterIndividual })(c)
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("ActiveMQ.DLQ.Queue.>"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("failed")}}}}
 		})
 		_, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed("q"), "1").With(propDelay, int64(1000)))
 		r.must(err)
@@ -567,7 +570,7 @@ func TestRefusedJobOfListKeepsLongest(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withBin(c)
 				c.OperatorMaySend = func(string) bool { return false }
-				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "metrics", Policy: policyWith(func(p *Policy) { p.DeadLetter.Expiration = time.Minute })}}
+				c.Policies.Entries = []policy.Entry{{Kind: message.Queue, Pattern: "metrics", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Expiration = time.Minute })}}
 			})
 			_, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed(to), "1").With(propDelay, int64(1000)))
 			r.must(err)

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -43,9 +46,9 @@ type dlqMove struct {
 	entry  *queue.Entry
 	msg    *message.Message // the message as it is in box
 	bare   bool             // msg and letter lack their body
-	reason Reason
-	actor  *traceLabel // the operator who requested the move; may be nil
-	cause  string      // why the message is dead-lettered
+	reason ledger.Reason
+	actor  *trace.Label // the operator who requested the move; may be nil
+	cause  string       // why the message is dead-lettered
 	fate   letterFate
 	letter *message.Message // the message for the target; nil if the message is discarded
 	header []byte           // encoded header of letter, or of the message for the bin
@@ -135,7 +138,7 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 	if b.letter != nil && b.to.topic != nil {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.accepts(b.letter, nil) })
 		if len(b.to.boxes) == 0 && b.bulk == nil {
-			b.reason = ReasonDeadLetterTopic
+			b.reason = ledger.DeadLetterTopic
 			if b.bin != 0 { // only now, because a message that the bin refuses fails again
 				b.publish() // the topic may keep it for retroactive subscriptions
 				b.letter, b.to = nil, dlqTarget{}
@@ -227,17 +230,17 @@ func (b *dlqMove) reserve() *queueFull {
 // overflowReturns reports whether the message that an overflowing dead letter displaces could in turn overflow into
 // its source. Full queues would then exchange their messages forever.
 func (b *dlqMove) overflowReturns() bool {
-	if b.reason != ReasonQueueFull || !b.box.isDLQ() {
+	if b.reason != ledger.QueueFull || !b.box.isDLQ() {
 		return false
 	}
 	ms := b.box.shard.master
 	var passed []message.Destination
 	for d := b.letter.Destination; d != b.box.dest; {
 		p := ms.policy(d)
-		if p.Overflow != OverflowDropOldest || p.DeadLetter.Kind == DeadLetterIndividual || p.destroysOverflow(d) || slices.Contains(passed, d) {
+		if p.Overflow != policy.OverflowDropOldest || p.DeadLetter.Kind == policy.DeadLetterIndividual || p.DestroysOverflow(d) || slices.Contains(passed, d) {
 			return false
 		}
-		passed, d = append(passed, d), ms.confined(p.DeadLetter.shared())
+		passed, d = append(passed, d), ms.confined(sharedQueueOf(&p.DeadLetter))
 	}
 	return true
 }
@@ -403,9 +406,9 @@ func (s *shard) keepInMailbox(b *dlqMove, cause string) {
 		return
 	}
 	switch b.reason {
-	case ReasonQueueFull:
+	case ledger.QueueFull:
 		b.box.pauseOverflow()
-	case ReasonQueueFullDiscarded: // the next attempt needs the bin too; see binsOverflow
+	case ledger.QueueFullDiscarded: // the next attempt needs the bin too; see binsOverflow
 		b.box.startExcess = b.box.startExcess.plus(pendingVolume(b.entry, b.msg))
 	}
 	b.box.held.rejecter = nil // hold the message for the full holdTime, even if its last rejecter has closed
@@ -448,7 +451,7 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 		}
 		if b.bin != 0 && b.letter != nil { // only the move to the bin may need a retry
 			b.arrive(&res.Ops[b.at])
-			b.letter, b.to, b.at, b.reason = nil, dlqTarget{}, b.last, ReasonDeadLetterTopic
+			b.letter, b.to, b.at, b.reason = nil, dlqTarget{}, b.last, ledger.DeadLetterTopic
 		}
 		if out := &res.Ops[b.at]; (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
 			again = append(again, b) // the dead letter queue, the bin entry or the source mailbox was deleted in the meantime

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -33,7 +34,7 @@ func TestDeadLetterThatCannotBeMoved(t *testing.T) {
 	for name, stored := range map[string]bool{"persistent": true, "non-persistent": false} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, nil)
-			r.reload(defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }))
+			r.reload(defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }))
 			m := persistent(queueNamed("q"), "1")
 			m.Persistent, m.Properties = stored, []message.Property{{Name: "long", Value: ""}}
 			m.Properties[0].Value = strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-4)
@@ -72,9 +73,9 @@ func TestDeadLetterQueueCreationIsRetried(t *testing.T) {
 // maxDestinations does not apply to a dead letter topic.
 func TestDeadLetterTopicBeyondTheBound(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
 			p.MaxDestinations = 1
-			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true
+			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, true
 		})}
 	})
 	a := r.connect("")
@@ -120,7 +121,7 @@ func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 			r := newRig(t, func(cfg *Config) {
 				batches = &batchStore{Store: cfg.Store}
 				cfg.Store, cfg.Now = batches, c.now
-				cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.WindowMessages, p.ExpirePeriod = window, 10*time.Millisecond })}
+				cfg.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.WindowMessages, p.ExpirePeriod = window, 10*time.Millisecond })}
 			})
 			a := r.connect("")
 			for range n {
@@ -149,7 +150,7 @@ func TestBinKeepsADeadLetterThatBridgesMaySkip(t *testing.T) {
 	q, all := queueNamed("q"), topicNamed("ActiveMQ.DLQ.>")
 	composite := func(c *Config) {
 		withBin(c)
-		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("ActiveMQ.DLQ.all")}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("ActiveMQ.DLQ.all")}}}}
 	}
 	for route, change := range map[string]func(*Config){"topic": withPolicy(deadLetterTopics), "composite": composite} {
 		for name, tt := range map[string]struct {
@@ -187,9 +188,9 @@ func TestOperatorTakesExpiredMessagesThatTheirDLQRefuses(t *testing.T) {
 	for mode, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
 		simulate(t, mode, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
-					{Pattern: "q", Policy: policyWith(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true })},
-					{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 1 })},
+				c.Policies.Entries = []policy.Entry{
+					{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true })},
+					{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 1 })},
 				}
 			})
 			c := r.connect("")
@@ -213,7 +214,7 @@ func TestRefusedDeadLetterIsReportedOnce(t *testing.T) {
 	for name, spec := range map[string]broker.Spec{"queue": {Destination: queueNamed("x")}, "durable": {Destination: topicNamed("x"), DurableName: "d"}} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 1 })}}
+				c.Policies.Entries = []policy.Entry{{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 1 })}}
 			})
 			c, w := r.connect("c"), r.watch("Expired.>", "MessageDLQd.>")
 			want := func(n uint64) {

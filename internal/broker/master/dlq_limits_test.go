@@ -8,13 +8,14 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 func TestSubscriptionNamesLeaveHalfOfTheDestinations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Limits.Quotas = &limits.Quotas{Destinations: 10}
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.PerDurable = DeadLetterIndividual, true })}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind, p.DeadLetter.PerDurable = policy.DeadLetterIndividual, true })}
 		})
 		o, topic := r.connect("c"), topicNamed("t")
 		for i := range 20 {
@@ -35,7 +36,7 @@ func TestOneUsersDeadLetterQueuesLeaveDestinationsForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Limits.Quotas = &limits.Quotas{Destinations: 10, UserDestinations: limits.PerUser{Default: 2}}
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterIndividual })}
 		})
 		o, rounds := r.connectAs(broker.ConnInfo{User: "ann"}), 0
 		for ; rounds < 20 && o.c.Create(queueNamed(fmt.Sprint(rounds))) == nil; rounds++ {
@@ -99,9 +100,9 @@ func TestDeadLetterQueuesWithoutACountedSourceAreBounded(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.Limits.Quotas = &limits.Quotas{Destinations: 12, UserDestinations: limits.PerUser{Default: 2}}
-				c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}
-				c.Policies.Entries = []Entry{{Pattern: "other", Policy: policyWith(func(p *Policy) {
-					p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "DLT."
+				c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterIndividual })}
+				c.Policies.Entries = []policy.Entry{{Pattern: "other", Policy: policyWith(func(p *policy.Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, true, "DLT."
 				})}}
 			})
 			fail(r, r.connectAs(broker.ConnInfo{User: "ann", ClientID: "ann"}))
@@ -117,8 +118,8 @@ func TestDeadLetterTopicKeepsItsNameAmongManyDestinations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Limits.Quotas = &limits.Quotas{Destinations: 2}
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
-				p.DeadLetter.Kind, p.DeadLetter.PerDurable, p.DeadLetter.TopicForTopics = DeadLetterIndividual, true, true
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.PerDurable, p.DeadLetter.TopicForTopics = policy.DeadLetterIndividual, true, true
 			})}
 		})
 		o, reader := r.connect("c"), r.connect("reader")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -14,7 +15,7 @@ import (
 func TestMoveBetweenDeadLetterQueuesKeepsTheOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "orders", Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "failed" })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "orders", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Queue = "failed" })}}
 		})
 		r.connect("").sends(queueNamed("orders"), 1, 1)
 		r.reject(broker.Spec{Destination: queueNamed("orders")}, "")
@@ -38,7 +39,7 @@ func TestMoveFromFormerDeadLetterQueue(t *testing.T) {
 			a.c.Close()
 			r.connect("").sends(spec.Destination, 1, 1)
 			r.makeDeadLetters(spec, "a", 1)
-			r.reload(Rules{Policies: Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "failed" })}}})
+			r.reload(Rules{Policies: policy.Set{Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Queue = "failed" })}}})
 			_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("failed"))
 			r.must(err)
 			c, err := r.b.SendBack(t.Context(), "failed", Selection{})
@@ -56,7 +57,7 @@ func TestMoveFromFormerDeadLetterQueue(t *testing.T) {
 
 // A dead letter that fails again where the broker has put it must keep its first origin.
 func TestSecondFailureKeepsOrigin(t *testing.T) {
-	individual := deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual })
+	individual := deadLetters(func(p *policy.DeadLetter) { p.Kind = policy.DeadLetterIndividual })
 	orders, sub := broker.Spec{Destination: queueNamed("orders")}, broker.Spec{Destination: topicNamed("a,b"), DurableName: "s"}
 	for name, c := range map[string]struct {
 		config func(*Config)
@@ -65,21 +66,23 @@ func TestSecondFailureKeepsOrigin(t *testing.T) {
 		second string
 	}{
 		"control": {spec: orders, first: "ActiveMQ.DLQ.Queue.orders", second: dlq, config: func(c *Config) {
-			c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "orders", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}}
+			c.Policies.Entries = []policy.Entry{{Kind: message.Queue, Pattern: "orders", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterIndividual })}}
 		}},
 		"forwarded": {spec: orders, first: "failed", second: "ActiveMQ.DLQ.Queue.failed", config: func(c *Config) {
 			individual(c)
 			c.Virtual = forwardOnly(queueNamed("ActiveMQ.DLQ.Queue.>"), queueNamed("failed"))
 		}},
 		"fallback": {spec: broker.Spec{Destination: sub.Destination, DurableName: "s,1"}, first: dlq, second: "ActiveMQ.DLQ.Queue." + dlq,
-			config: deadLetters(func(p *DeadLetter) { p.Kind, p.PerDurable = DeadLetterIndividual, true })},
+			config: deadLetters(func(p *policy.DeadLetter) { p.Kind, p.PerDurable = policy.DeadLetterIndividual, true })},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, c.config)
 			a := r.connect("a")
 			a.subscribe(c.spec)
 			a.c.Close()
-			r.connect("").sends(firstPart(c.spec.Destination), 1, 1)
+			parts, err := c.spec.Destination.Split()
+			r.must(err)
+			r.connect("").sends(parts[0], 1, 1)
 			r.reject(c.spec, "a")
 			advance(time.Second)
 			r.reject(broker.Spec{Destination: queueNamed(c.first)}, "handler")
@@ -99,7 +102,7 @@ func TestSecondFailureKeepsOrigin(t *testing.T) {
 func TestMovedCopyReturnsToItsQueue(t *testing.T) {
 	simulate(t, "composite", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{queueNamed("billing"), ""}, {queueNamed("shipping"), ""}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{queueNamed("billing"), ""}, {queueNamed("shipping"), ""}}}}
 		})
 		r.connect("").sends(queueNamed("old"), 1, 1)
 		r.makeDeadLetters(broker.Spec{Destination: queueNamed("old")}, "a", 1)
@@ -141,12 +144,12 @@ func TestFailedCopyOfADeadLetterReturnsToItsQueue(t *testing.T) {
 	const audit = "Consumer.audit.VirtualTopic.Mirror." + dlq
 	for name, c := range map[string]struct {
 		copies  string
-		virtual func(*Virtual)
+		virtual func(*policy.Virtual)
 	}{
-		"composite": {"alerts", func(v *Virtual) {
-			v.Composites = []Composite{{Destination: sharedDLQ, Forward: []Forward{{Destination: queueNamed("alerts")}}}}
+		"composite": {"alerts", func(v *policy.Virtual) {
+			v.Composites = []policy.Composite{{Destination: sharedDLQ, Forward: []policy.Forward{{Destination: queueNamed("alerts")}}}}
 		}},
-		"mirror": {audit, func(v *Virtual) { v.Mirror = &Mirror{Prefix: "VirtualTopic.Mirror."} }},
+		"mirror": {audit, func(v *policy.Virtual) { v.Mirror = &policy.Mirror{Prefix: "VirtualTopic.Mirror."} }},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r, orders := newRig(t, func(cfg *Config) { c.virtual(&cfg.Virtual) }), queueNamed("orders")
@@ -168,7 +171,7 @@ func TestCopiedOrParkedDeadLetterCanBeRetried(t *testing.T) {
 	for _, name := range []string{"control", "copy", "parked twice"} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "other", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}}
+				c.Policies.Entries = []policy.Entry{{Kind: message.Queue, Pattern: "other", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterIndividual })}}
 			})
 			spec := broker.Spec{Destination: topicNamed("orders"), DurableName: "s"}
 			a := r.connect("a")
@@ -216,12 +219,12 @@ func TestShortenedDeadLetterKeepsItsSubscription(t *testing.T) {
 
 // The dead letter queue only forwards to failed. A topic without durable subscriptions stores no second copy.
 func TestOnlyStoredCopyKeepsOrigin(t *testing.T) {
-	for name, change := range map[string]func(*Virtual){
-		"control": func(*Virtual) {},
-		"topic": func(v *Virtual) {
-			v.Composites[0].Forward = append(v.Composites[0].Forward, Forward{Destination: topicNamed("alerts")})
+	for name, change := range map[string]func(*policy.Virtual){
+		"control": func(*policy.Virtual) {},
+		"topic": func(v *policy.Virtual) {
+			v.Composites[0].Forward = append(v.Composites[0].Forward, policy.Forward{Destination: topicNamed("alerts")})
 		},
-		"mirror": func(v *Virtual) { v.Mirror = &Mirror{Prefix: "VirtualTopic.Mirror."} },
+		"mirror": func(v *policy.Virtual) { v.Mirror = &policy.Mirror{Prefix: "VirtualTopic.Mirror."} },
 	} {
 		simulate(t, name, func(t *testing.T) {
 			orders, failed := queueNamed("orders"), queueNamed("failed")
@@ -256,7 +259,7 @@ func TestRetryToForwardingWildcardQueue(t *testing.T) {
 			r.connect("").sends(topicNamed("VirtualTopic.orders"), 1, 1)
 			r.makeDeadLetters(broker.Spec{Destination: from}, "a", 1)
 			rules := forwardOnly(from, work)
-			rules.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*.", Original: true}}
+			rules.Topics = []policy.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*.", Original: true}}
 			r.reload(Rules{Virtual: rules})
 			r.connect("").sends(topicNamed("VirtualTopic.orders"), 2, 2)
 			if r.quiet(); r.depth(work) != 1 || r.depth(from) != 0 {
@@ -291,7 +294,7 @@ func TestMoveToEffectiveDeadLetterQueue(t *testing.T) {
 		check(t, r, dlq, "failed")
 	})
 	simulate(t, "fallback", func(t *testing.T) {
-		r := newRig(t, deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual }))
+		r := newRig(t, deadLetters(func(p *policy.DeadLetter) { p.Kind = policy.DeadLetterIndividual }))
 		r.connect("").sends(orders, 1, 1)
 		r.reject(broker.Spec{Destination: orders}, "a")
 		advance(time.Second)
@@ -304,8 +307,8 @@ func TestFailedCopyInSharedQueueIsNoDuplicate(t *testing.T) {
 	simulate(t, "shared", func(t *testing.T) {
 		orders := queueNamed("orders")
 		r := newRig(t, func(c *Config) {
-			deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual })(c)
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("ActiveMQ.DLQ.Queue.>"), Forward: []Forward{{Destination: sharedDLQ}}}}
+			deadLetters(func(p *policy.DeadLetter) { p.Kind = policy.DeadLetterIndividual })(c)
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("ActiveMQ.DLQ.Queue.>"), Forward: []policy.Forward{{Destination: sharedDLQ}}}}
 		})
 		r.connect("").sends(orders, 1, 1)
 		r.makeDeadLetters(broker.Spec{Destination: orders}, "a", 1)
@@ -324,7 +327,7 @@ func TestMovedCopyOfADeadLetterIsNoDuplicate(t *testing.T) {
 	simulate(t, "composite", func(t *testing.T) {
 		orders := queueNamed("orders")
 		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, Forward: []Forward{{Destination: queueNamed("alerts")}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, Forward: []policy.Forward{{Destination: queueNamed("alerts")}}}}
 		})
 		r.connect("").sends(orders, 1, 1)
 		r.makeDeadLetters(broker.Spec{Destination: orders}, "a", 1)
@@ -343,7 +346,7 @@ func TestRetryFromForwardingTargetToSecondTier(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			slow, in := queueNamed("slow"), dlq
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Pattern: "fast", Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "slow" })}}
+				c.Policies.Entries = []policy.Entry{{Pattern: "fast", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Queue = "slow" })}}
 				if name == "forwarded" {
 					in, c.Virtual = "failed", forwardOnly(sharedDLQ, queueNamed("failed"))
 				}

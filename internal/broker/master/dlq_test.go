@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -40,28 +42,28 @@ func (r *rig) take(d message.Destination) *message.Message {
 	return m
 }
 
-func deadLetters(change func(*DeadLetter)) func(*Config) {
+func deadLetters(change func(*policy.DeadLetter)) func(*Config) {
 	return func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { change(&p.DeadLetter) })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { change(&p.DeadLetter) })}
 	}
 }
 
 func TestIndividualDeadLetters(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(*DeadLetter)
+		change func(*policy.DeadLetter)
 		spec   broker.Spec
 		want   string
 	}{
-		{"queue", func(*DeadLetter) {}, broker.Spec{Destination: queueNamed("orders")}, "ActiveMQ.DLQ.Queue.orders"},
-		{"affixes", func(d *DeadLetter) { d.QueuePrefix, d.QueueSuffix = "DLQ.", ".dead" }, broker.Spec{Destination: queueNamed("orders")}, "DLQ.orders.dead"},
-		{"durable", func(*DeadLetter) {}, broker.Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news"},
-		{"per durable", func(d *DeadLetter) { d.PerDurable, d.TopicSuffix = true, "!" }, broker.Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news.C:s!"},
-		{"named like an MQTT queue", func(d *DeadLetter) { d.QueuePrefix, d.QueueSuffix = "", ".DLQ" }, broker.Spec{Destination: queueNamed("Consumer.a:AT_LEAST_ONCE.VirtualTopic.t")}, "ActiveMQ.DLQ"},
-		{"too long", func(*DeadLetter) {}, broker.Spec{Destination: queueNamed(strings.Repeat("x", maxDLQName))}, "ActiveMQ.DLQ"},
+		{"queue", func(*policy.DeadLetter) {}, broker.Spec{Destination: queueNamed("orders")}, "ActiveMQ.DLQ.Queue.orders"},
+		{"affixes", func(d *policy.DeadLetter) { d.QueuePrefix, d.QueueSuffix = "DLQ.", ".dead" }, broker.Spec{Destination: queueNamed("orders")}, "DLQ.orders.dead"},
+		{"durable", func(*policy.DeadLetter) {}, broker.Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news"},
+		{"per durable", func(d *policy.DeadLetter) { d.PerDurable, d.TopicSuffix = true, "!" }, broker.Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news.C:s!"},
+		{"named like an MQTT queue", func(d *policy.DeadLetter) { d.QueuePrefix, d.QueueSuffix = "", ".DLQ" }, broker.Spec{Destination: queueNamed("Consumer.a:AT_LEAST_ONCE.VirtualTopic.t")}, "ActiveMQ.DLQ"},
+		{"too long", func(*policy.DeadLetter) {}, broker.Spec{Destination: queueNamed(strings.Repeat("x", maxDLQName))}, "ActiveMQ.DLQ"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t, deadLetters(func(d *DeadLetter) { d.Kind = DeadLetterIndividual; c.change(d) }))
+			r := newRig(t, deadLetters(func(d *policy.DeadLetter) { d.Kind = policy.DeadLetterIndividual; c.change(d) }))
 			a := r.connect("C")
 			a.subscribe(c.spec)
 			a.send(persistent(c.spec.Destination, "1"), nil)
@@ -81,7 +83,7 @@ func TestIndividualDeadLetters(t *testing.T) {
 
 // A dead letter topic delivers to both durable and non-durable subscriptions.
 func TestDeadLettersToATopic(t *testing.T) {
-	r := newRig(t, deadLetters(func(d *DeadLetter) { d.Kind, d.TopicForQueues = DeadLetterIndividual, true }))
+	r := newRig(t, deadLetters(func(d *policy.DeadLetter) { d.Kind, d.TopicForQueues = policy.DeadLetterIndividual, true }))
 	dlqTopic := topicNamed("ActiveMQ.DLQ.Queue.q")
 	live, durable, other := r.connect(""), r.connect("D"), r.connect("E")
 	live.subscribe(broker.Spec{Destination: dlqTopic})
@@ -104,7 +106,7 @@ func TestDeadLettersToATopic(t *testing.T) {
 func TestDiscardedDeadLetters(t *testing.T) {
 	seen := make(chan Event, 100)
 	r := newRig(t, func(c *Config) {
-		deadLetters(func(d *DeadLetter) { d.Kind = DeadLetterDiscard })(c)
+		deadLetters(func(d *policy.DeadLetter) { d.Kind = policy.DeadLetterDiscard })(c)
 		c.Observe = func(e Event) { seen <- e }
 	})
 	a := r.connect("")
@@ -124,7 +126,7 @@ func TestDiscardedDeadLetters(t *testing.T) {
 func TestFailedDeadLetters(t *testing.T) {
 	seen := make(chan Event, 100)
 	r := newRig(t, func(c *Config) {
-		deadLetters(func(d *DeadLetter) { d.ProcessFailed = false })(c)
+		deadLetters(func(d *policy.DeadLetter) { d.ProcessFailed = false })(c)
 		c.Observe = func(e Event) { seen <- e }
 	})
 	a := r.connect("")
@@ -142,7 +144,7 @@ func TestFailedDeadLetters(t *testing.T) {
 
 // A non-persistent message becomes persistent when it is dead-lettered, as in ActiveMQ.
 func TestNonPersistentDeadLetters(t *testing.T) {
-	r := newRig(t, deadLetters(func(d *DeadLetter) { d.ProcessNonPersistent = true }))
+	r := newRig(t, deadLetters(func(d *policy.DeadLetter) { d.ProcessNonPersistent = true }))
 	a := r.connect("")
 	a.send(volatileMessage(queueNamed("q"), "1"), nil)
 	r.reject(broker.Spec{Destination: queueNamed("q")}, "")
@@ -160,7 +162,7 @@ func TestDeadLetterFailsAgain(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) {
 		c.Now = func() time.Time { return now }
-		c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) {
+		c.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
 			p.DeadLetter.Queue, p.DeadLetter.Expiration = "mine", time.Second
 		})}}
 	})
@@ -311,21 +313,21 @@ func TestDeadLettersThatTheLogRefused(t *testing.T) {
 	}
 }
 
-func deadLetterTopics(p *Policy) {
-	p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true
+func deadLetterTopics(p *policy.Policy) {
+	p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, true
 }
 
 func TestCompositeDeadLetterDestinationForwards(t *testing.T) {
 	q, all, red, alerts := queueNamed("q"), queueNamed("all"), queueNamed("red"), topicNamed("alerts")
-	for to, policy := range map[message.Destination]func(*Policy){
-		sharedDLQ:                          func(*Policy) {},
+	for to, settings := range map[message.Destination]func(*policy.Policy){
+		sharedDLQ:                          func(*policy.Policy) {},
 		topicNamed("ActiveMQ.DLQ.Queue.q"): deadLetterTopics,
 	} {
 		t.Run(to.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, func(c *Config) {
-					withPolicy(policy)(c)
-					c.Virtual.Composites = []Composite{{Destination: to, ForwardOnly: true, Forward: []Forward{
+					withPolicy(settings)(c)
+					c.Virtual.Composites = []policy.Composite{{Destination: to, ForwardOnly: true, Forward: []policy.Forward{
 						{Destination: all}, {Destination: red, Selector: "color = 'red'"}, {Destination: alerts}, {Destination: q},
 					}}}
 				})
@@ -338,7 +340,7 @@ func TestCompositeDeadLetterDestinationForwards(t *testing.T) {
 				a.send(persistent(q, "2"), nil)
 				a.subscribe(broker.Spec{Destination: q})
 				r.settleAs(a.expect("2")[0], broker.Outcome{Result: broker.Poisoned})
-				r.wantBalance(q, 2, 0, counted{ReasonExpired: 1, ReasonRejected: 1})
+				r.wantBalance(q, 2, 0, counted{ledger.Expired: 1, ledger.Rejected: 1})
 				r.wantBalance(all, 2, 2, counted{})
 				watcher.expect("1", "2")
 				r.failover()
@@ -354,7 +356,7 @@ func TestCompositeDeadLetterDestinationForwards(t *testing.T) {
 
 func TestDeadLetterThatNoFilterSelectsStays(t *testing.T) {
 	r, q := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}}}}
 	}), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 1)
@@ -366,14 +368,14 @@ func TestDeadLetterThatNoFilterSelectsStays(t *testing.T) {
 func TestRejectedDuplicateUsesTheBinUnderADiscardingPolicy(t *testing.T) {
 	for _, spec := range []broker.Spec{{Destination: queueNamed("q")}, {Destination: topicNamed("t"), DurableName: "s"}} {
 		simulate(t, spec.Destination.Name, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }))
+			r := newRig(t, withPolicy(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard }))
 			a := r.connect("a")
 			a.subscribe(spec)
 			a.sends(spec.Destination, 1, 2)
 			got := a.expect("1", "2")
 			r.settleAs(got[0], broker.Outcome{Result: broker.Poisoned})
 			r.settleAs(got[1], broker.Outcome{Result: broker.Poisoned, Cause: broker.CauseDuplicate + " twice"})
-			r.wantTotals(counted{ReasonFailedDiscarded: 2})
+			r.wantTotals(counted{ledger.FailedDiscarded: 2})
 			r.wantInBin(1)
 			_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
 			r.must(err)
@@ -403,20 +405,20 @@ func TestDeadLetterThatNoSubscriberSelectsUsesTheBin(t *testing.T) {
 	a.sends(q, 1, 1)
 	a.subscribe(broker.Spec{Destination: q})
 	r.settleAs(a.expect("1")[0], broker.Outcome{Result: broker.Poisoned})
-	r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
+	r.wantBalance(q, 1, 0, counted{ledger.DeadLetterTopic: 1})
 	r.wantInBin(1)
 }
 
 func TestExpiredDeadLettersDoNotMultiply(t *testing.T) {
 	readers := []string{"Consumer.A.VirtualTopic.DLQ.>", "Consumer.B.VirtualTopic.DLQ.>"}
 	for name, change := range map[string]func(*Config){
-		"virtual topic": withPolicy(func(p *Policy) {
+		"virtual topic": withPolicy(func(p *policy.Policy) {
 			deadLetterTopics(p)
 			p.DeadLetter.QueuePrefix, p.DeadLetter.Expiration = "VirtualTopic.DLQ.", time.Minute
 		}),
 		"composite queue": func(c *Config) {
-			withPolicy(func(p *Policy) { p.DeadLetter.Expiration = time.Minute })(c)
-			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
+			withPolicy(func(p *policy.Policy) { p.DeadLetter.Expiration = time.Minute })(c)
+			c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -430,7 +432,7 @@ func TestExpiredDeadLettersDoNotMultiply(t *testing.T) {
 				a.subscribe(broker.Spec{Destination: q})
 				r.settleAs(a.expect("1")[0], broker.Outcome{Result: broker.Poisoned})
 				advance(6 * time.Minute)
-				r.wantTotals(counted{ReasonRejected: 1, ReasonExpired: 2, ReasonExpiredDiscarded: 2})
+				r.wantTotals(counted{ledger.Rejected: 1, ledger.Expired: 2, ledger.ExpiredDiscarded: 2})
 			})
 		})
 	}
@@ -443,7 +445,7 @@ func TestIndividualDeadLetterQueueIsNamedAfterTheTopicOfTheMessage(t *testing.T)
 		{"a,b", "b,c", "ActiveMQ.DLQ.Topic.b"},
 	} {
 		t.Run(c.sent, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual }))
+			r := newRig(t, withPolicy(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterIndividual }))
 			a := r.connect("a")
 			a.subscribe(broker.Spec{Destination: topicNamed(c.subscribed), DurableName: "s"})
 			a.sends(topicNamed(c.sent), 1, 1)
@@ -460,7 +462,7 @@ func TestDeadLetterUsesTheBinAfterItsEntryWasDeleted(t *testing.T) {
 	a.subscribe(broker.Spec{Destination: q})
 	for i, d := range a.expect("1", "2") {
 		r.settleAs(d, broker.Outcome{Result: broker.Poisoned})
-		r.wantBalance(q, 2, uint64(1-i), counted{ReasonDeadLetterTopic: uint64(1 + i)})
+		r.wantBalance(q, 2, uint64(1-i), counted{ledger.DeadLetterTopic: uint64(1 + i)})
 		r.wantInBin(1)
 		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
 	}
@@ -474,12 +476,12 @@ func TestRejectedDeadLettersDoNotMultiply(t *testing.T) {
 		one, other string
 		change     func(*Config)
 	}{
-		"virtual topic": {one, other, withPolicy(func(p *Policy) {
+		"virtual topic": {one, other, withPolicy(func(p *policy.Policy) {
 			deadLetterTopics(p)
 			p.DeadLetter.QueuePrefix = "VirtualTopic.DLQ."
 		})},
 		"composite queue": {"a", "b", func(c *Config) {
-			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -505,7 +507,7 @@ func TestMessageWhoseTargetsAreAllDeletedSurvives(t *testing.T) {
 	for _, leave := range []string{"dead letter", "move"} {
 		simulate(t, leave, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: both}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: both}}}}
 			})
 			for _, name := range []string{"a", "b", sharedDLQ.Name} {
 				r.visit(name, "")
@@ -556,7 +558,9 @@ func (o *client) rejectInTemporaryQueue(name, body string) {
 func TestTemporaryQueueHasNoIndividualDLQ(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = DeadLetterIndividual, "DLQ." })}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, "DLQ."
+			})}
 		})
 		r.connect("").rejectInTemporaryQueue("payments", "forged")
 		r.wantBodies("ActiveMQ.DLQ", "forged")
@@ -582,7 +586,7 @@ func TestDeadLetterQueueKeepsItsPathSeparator(t *testing.T) {
 	var log logBuffer
 	r := newRig(t, func(c *Config) {
 		c.Virtual.PathSeparators, c.Logger = "/", log.logger()
-		withPolicy(func(p *Policy) { p.DeadLetter.Queue = "dead/letters" })(c)
+		withPolicy(func(p *policy.Policy) { p.DeadLetter.Queue = "dead/letters" })(c)
 	})
 	c := r.connect("")
 	c.subscribe(broker.Spec{Destination: queueNamed("q")})
@@ -598,7 +602,7 @@ func TestHeldDeadLettersLeaveTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4096, func(c *Config) {
 			c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true
-			c.Policies.Entries = []Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}}
 		})
 		o, q := r.connect(""), queueNamed("q")
 		for i := range 100 {
@@ -613,7 +617,7 @@ func TestHeldDeadLettersLeaveTheMemory(t *testing.T) {
 				t.Errorf("%d messages are held, want 99 without their values", len(held))
 			}
 		}))
-		r.reload(defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }))
+		r.reload(defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }))
 		if time.Sleep(2 * time.Minute); r.depth(queueNamed("ActiveMQ.DLQ")) != 100 {
 			t.Errorf("the dead letter queue has %d of 100 messages", r.depth(queueNamed("ActiveMQ.DLQ")))
 		}
@@ -623,7 +627,7 @@ func TestHeldDeadLettersLeaveTheMemory(t *testing.T) {
 func TestDeadLetterForBridgesAloneHasNoHops(t *testing.T) {
 	q, to := queueNamed("q"), topicNamed("ActiveMQ.DLQ.Queue.q")
 	composite := func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: to}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: to}}}}
 	}
 	for name, change := range map[string]func(*Config){"topic": withPolicy(deadLetterTopics), "composite": composite} {
 		simulate(t, name, func(t *testing.T) {
@@ -644,7 +648,7 @@ func TestDeadLetterForBridgesAloneHasNoHops(t *testing.T) {
 	simulate(t, "job", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			composite(c)
-			withPolicy(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true })(c)
+			withPolicy(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true })(c)
 		})
 		c := r.connect("c")
 		c.subscribe(broker.Spec{Destination: to, DurableName: bridgePrefix + "t"})
@@ -660,7 +664,7 @@ func TestDeadLetterForBridgesAloneHasNoHops(t *testing.T) {
 func TestForwardedDeadLetterThatFailsAgainStays(t *testing.T) {
 	q, to := queueNamed("q"), topicNamed("ActiveMQ.DLQ.Queue.q")
 	for name, change := range map[string]func(*Config){"topic": withPolicy(deadLetterTopics), "composite": func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: to}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{{Destination: to}}}}
 	}} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, change)
@@ -695,11 +699,11 @@ func TestRetryToABridgeKeepsItsHops(t *testing.T) {
 func TestOverflowDoesNotCirculate(t *testing.T) {
 	for name, bodies := range map[string][]string{"full": {"1", "2", "3", "4"}, "oversized": {strings.Repeat("x", 6000)}} {
 		simulate(t, name, func(t *testing.T) {
-			bounded := policyWith(func(p *Policy) { p.QueueMessages, p.QueueBytes, p.Overflow = 1, 5000, OverflowDropOldest })
+			bounded := policyWith(func(p *policy.Policy) { p.QueueMessages, p.QueueBytes, p.Overflow = 1, 5000, policy.OverflowDropOldest })
 			others := bounded
 			others.DeadLetter.Queue = "DEAD"
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Pattern: ">", Policy: others}, {Pattern: "DEAD", Policy: bounded}}
+				c.Policies.Entries = []policy.Entry{{Pattern: ">", Policy: others}, {Pattern: "DEAD", Policy: bounded}}
 			})
 			r.log.mu.Lock()
 			r.log.skip, r.log.onPropose = 100, func() {

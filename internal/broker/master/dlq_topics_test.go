@@ -6,20 +6,21 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
 // The policy of the message's topic keeps its dead letters.
 func TestSeveralTopicsKeepWhatTheTopicKeeps(t *testing.T) {
-	discard := policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })
+	discard := policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard })
 	for name, c := range map[string]struct {
-		entries []Entry
+		entries []policy.Entry
 		from    string
 	}{
-		"list":           {[]Entry{{Pattern: "a.>", Policy: discard}, {Pattern: "a.orders.eu", Policy: DefaultPolicy()}}, "a.cpu,a.orders.eu"},
-		"specific entry": {[]Entry{{Pattern: "a.>", Policy: discard}, {Pattern: "a.orders.eu", Policy: DefaultPolicy()}}, "a.>"},
-		"narrower entry": {[]Entry{{Pattern: "a.*", Policy: discard}}, "a.>"},
+		"list":           {[]policy.Entry{{Pattern: "a.>", Policy: discard}, {Pattern: "a.orders.eu", Policy: policy.Default()}}, "a.cpu,a.orders.eu"},
+		"specific entry": {[]policy.Entry{{Pattern: "a.>", Policy: discard}, {Pattern: "a.orders.eu", Policy: policy.Default()}}, "a.>"},
+		"narrower entry": {[]policy.Entry{{Pattern: "a.*", Policy: discard}}, "a.>"},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(cfg *Config) { cfg.Policies.Entries = c.entries })
@@ -38,9 +39,9 @@ func TestSeveralTopicsKeepWhatTheTopicKeeps(t *testing.T) {
 
 // The plugins keep the failed messages of orders.eu.big, so a wildcard subscription must keep them too.
 func TestWildcardSubscriptionAndPlugins(t *testing.T) {
-	for name, ps := range map[string]Policies{
-		"fallbackToDeadLetter": {DropUnmatched: "line 1", Redelivery: []Redelivery{{Kind: message.Topic, Pattern: "orders.eu.>"}}},
-		"dropOnly":             {Drop: Drop{Only: []*regexp.Regexp{regexp.MustCompile(`^(?:orders\.[^.]+)$`)}}},
+	for name, ps := range map[string]policy.Set{
+		"fallbackToDeadLetter": {DropUnmatched: "line 1", Redelivery: []policy.Redelivery{{Kind: message.Topic, Pattern: "orders.eu.>"}}},
+		"dropOnly":             {Drop: policy.Drop{Only: []*regexp.Regexp{regexp.MustCompile(`^(?:orders\.[^.]+)$`)}}},
 	} {
 		for _, topics := range []string{"orders.eu.big", "orders.>"} {
 			simulate(t, name+" "+topics, func(t *testing.T) {
@@ -64,9 +65,9 @@ func TestSeveralTopicsKeepNonPersistentOverflow(t *testing.T) {
 	for _, topics := range []string{"shop.orders", "shop.clicks,shop.orders", "shop.>"} {
 		simulate(t, topics, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
-					{Pattern: "shop.>", Policy: policyWith(func(p *Policy) { p.Overflow, p.QueueMessages = OverflowDropOldest, 2 })},
-					{Pattern: "shop.orders", Policy: DefaultPolicy()},
+				c.Policies.Entries = []policy.Entry{
+					{Pattern: "shop.>", Policy: policyWith(func(p *policy.Policy) { p.Overflow, p.QueueMessages = policy.OverflowDropOldest, 2 })},
+					{Pattern: "shop.orders", Policy: policy.Default()},
 				}
 			})
 			a := r.connect("a")
@@ -87,7 +88,7 @@ func TestSeveralTopicsKeepUnlimitedRedelivery(t *testing.T) {
 		simulate(t, topics, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.Policies.DropExceeded = "line 1"
-				c.Policies.Redelivery = []Redelivery{{Pattern: "shop.>", Max: 0}, {Pattern: "shop.orders", Max: -1}}
+				c.Policies.Redelivery = []policy.Redelivery{{Pattern: "shop.>", Max: 0}, {Pattern: "shop.orders", Max: -1}}
 			})
 			a := r.connect("a")
 			s := a.subscribe(broker.Spec{Destination: topicNamed(topics), DurableName: "s"})
@@ -105,15 +106,15 @@ func TestSeveralTopicsKeepUnlimitedRedelivery(t *testing.T) {
 
 // Both policies discard their overflow, and the topic has the lower limit.
 func TestStricterTopicAgreesToDiscard(t *testing.T) {
-	bounded := func(n int64) Policy {
-		return policyWith(func(p *Policy) {
-			p.Overflow, p.QueueMessages, p.DeadLetter.Kind = OverflowDropOldest, n, DeadLetterDiscard
+	bounded := func(n int64) policy.Policy {
+		return policyWith(func(p *policy.Policy) {
+			p.Overflow, p.QueueMessages, p.DeadLetter.Kind = policy.OverflowDropOldest, n, policy.DeadLetterDiscard
 		})
 	}
 	for _, topic := range []string{"prices.other", "prices.fx"} {
 		simulate(t, topic, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
+				c.Policies.Entries = []policy.Entry{
 					{Kind: message.Topic, Pattern: "prices.>", Policy: bounded(10)},
 					{Kind: message.Topic, Pattern: "prices.fx", Policy: bounded(2)},
 				}
@@ -135,7 +136,7 @@ func TestDropAllCoversSeveralTopics(t *testing.T) {
 	simulate(t, "rejected", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Policies.Drop.All = true
-			c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "prices.fx", Policy: policyWith(func(p *Policy) { p.MaxRedeliveries = 1 })}}
+			c.Policies.Entries = []policy.Entry{{Kind: message.Topic, Pattern: "prices.fx", Policy: policyWith(func(p *policy.Policy) { p.MaxRedeliveries = 1 })}}
 		})
 		a := r.connect("a")
 		s := a.subscribe(broker.Spec{Destination: topicNamed("prices.>"), DurableName: "s"})
@@ -156,10 +157,10 @@ func TestTwoKeepingPoliciesKeep(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
-					{Kind: message.Topic, Pattern: "shop.>", Policy: policyWith(func(p *Policy) { p.Overflow, p.QueueMessages = OverflowDropOldest, 2 })},
-					{Kind: message.Topic, Pattern: "shop.orders", Policy: policyWith(func(p *Policy) {
-						p.DeadLetter.Kind, p.DeadLetter.TopicForTopics = DeadLetterIndividual, true
+				c.Policies.Entries = []policy.Entry{
+					{Kind: message.Topic, Pattern: "shop.>", Policy: policyWith(func(p *policy.Policy) { p.Overflow, p.QueueMessages = policy.OverflowDropOldest, 2 })},
+					{Kind: message.Topic, Pattern: "shop.orders", Policy: policyWith(func(p *policy.Policy) {
+						p.DeadLetter.Kind, p.DeadLetter.TopicForTopics = policy.DeadLetterIndividual, true
 					})},
 				}
 			})
@@ -181,11 +182,11 @@ func TestMessageOfTwoTopicsIsKeptByEither(t *testing.T) {
 	for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders", "a.in"} {
 		simulate(t, to, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
-					{Kind: message.Topic, Pattern: "a.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })},
-					{Kind: message.Topic, Pattern: "a.orders", Policy: DefaultPolicy()},
+				c.Policies.Entries = []policy.Entry{
+					{Kind: message.Topic, Pattern: "a.>", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard })},
+					{Kind: message.Topic, Pattern: "a.orders", Policy: policy.Default()},
 				}
-				c.Virtual.Composites = []Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []policy.Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
 			})
 			spec := broker.Spec{Destination: topicNamed("a.>"), DurableName: "s"}
 			a := r.connect("a")
@@ -204,13 +205,13 @@ func TestMessageOfTwoTopicsIsKeptByEither(t *testing.T) {
 // A message without a record has reached the subscription through a.orders. A reload then removes the rule.
 func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 	simulate(t, "reload", func(t *testing.T) {
-		ps := Policies{
-			Default: &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })},
-			Entries: []Entry{{Kind: message.Topic, Pattern: "a.orders", Policy: DefaultPolicy()}},
+		ps := policy.Set{
+			Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard })},
+			Entries: []policy.Entry{{Kind: message.Topic, Pattern: "a.orders", Policy: policy.Default()}},
 		}
 		r := newRig(t, func(c *Config) {
 			c.Policies = ps
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{topicNamed("a.orders"), ""}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{topicNamed("a.orders"), ""}}}}
 		})
 		spec := broker.Spec{Destination: topicNamed("a.>"), DurableName: "s"}
 		a := r.connect("a")
@@ -238,8 +239,8 @@ func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 func TestRetriedMessageOfTwoTopicsIsKept(t *testing.T) {
 	for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders", "a.in"} {
 		simulate(t, to, func(t *testing.T) {
-			rules := []Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
-			r, _, spec := failInWildcardSubscription(t, policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), rules, to)
+			rules := []policy.Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []policy.Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
+			r, _, spec := failInWildcardSubscription(t, policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard }), rules, to)
 			r.makeDeadLetters(spec, "a", 1)
 			r.retry(dlq, 1)
 			r.reject(spec, "a")
@@ -252,9 +253,11 @@ func TestRetriedMessageOfTwoTopicsIsKept(t *testing.T) {
 }
 
 func TestLongestKeepingTopicWins(t *testing.T) {
-	for name, other := range map[string]Policy{
-		"expiration": policyWith(func(p *Policy) { p.DeadLetter.Expiration = time.Second }),
-		"topic":      policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.TopicForTopics = DeadLetterIndividual, true }),
+	for name, other := range map[string]policy.Policy{
+		"expiration": policyWith(func(p *policy.Policy) { p.DeadLetter.Expiration = time.Second }),
+		"topic": policyWith(func(p *policy.Policy) {
+			p.DeadLetter.Kind, p.DeadLetter.TopicForTopics = policy.DeadLetterIndividual, true
+		}),
 	} {
 		for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders"} {
 			simulate(t, name+" "+to, func(t *testing.T) {
@@ -271,10 +274,10 @@ func TestLongestKeepingTopicWins(t *testing.T) {
 
 // failInWildcardSubscription sends one message to a durable subscription to a.>. The policy of a.orders keeps
 // its dead letters without a limit, and other applies to all other topics.
-func failInWildcardSubscription(t *testing.T, other Policy, rules []Composite, to string) (*rig, Policies, broker.Spec) {
-	ps := Policies{Entries: []Entry{
+func failInWildcardSubscription(t *testing.T, other policy.Policy, rules []policy.Composite, to string) (*rig, policy.Set, broker.Spec) {
+	ps := policy.Set{Entries: []policy.Entry{
 		{Kind: message.Topic, Pattern: "a.>", Policy: other},
-		{Kind: message.Topic, Pattern: "a.orders", Policy: DefaultPolicy()},
+		{Kind: message.Topic, Pattern: "a.orders", Policy: policy.Default()},
 	}}
 	r := newRig(t, func(c *Config) {
 		withBin(c)

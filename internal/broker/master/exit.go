@@ -1,7 +1,9 @@
 package master
 
 import (
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -15,10 +17,10 @@ import (
 // A non-persistent message needs no removal from the store. The shard counts it in shard.settle.
 type exit struct {
 	box    *mailbox
-	reason Reason
+	reason ledger.Reason
 	entry  *queue.Entry     // nil: all messages of the mailbox
 	msg    *message.Message // the message of entry; nil if it is not in memory
-	actor  *traceLabel      // the consumer or operator that caused the exit; may be nil
+	actor  *trace.Label     // the consumer or operator that caused the exit; may be nil
 	cause  string           // for the trace; may be empty
 
 	// These fields are set if the message moves to other queues or to the bin. header and body are
@@ -45,7 +47,7 @@ func (x *exit) log(b *store.Batch) bool {
 	case e == nil:
 		x.logAll(b)
 		return true
-	case x.reason.fate() == fateMoved && len(x.targets) == 0:
+	case x.reason.IsMove() && len(x.targets) == 0:
 		return false
 	case e.Volatile && x.bin != 0:
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: x.bin}}, Header: x.header, Body: x.body})
@@ -66,7 +68,7 @@ func (x *exit) log(b *store.Batch) bool {
 
 // logAll adds a purge, or the deletion of the mailbox, to a batch.
 func (x *exit) logAll(b *store.Batch) {
-	id, purge := x.box.id, x.reason == ReasonPurged
+	id, purge := x.box.id, x.reason == ledger.Purged
 	switch {
 	case x.onlyEmpty:
 		b.DeleteIdle(id)
@@ -94,7 +96,7 @@ func (x *exit) applied(out *store.Outcome) {
 	switch {
 	case x.entry == nil:
 		x.count(out.Messages, true)
-		if out.Bin != 0 && x.reason != ReasonPurged {
+		if out.Bin != 0 && x.reason != ledger.Purged {
 			x.box.binned.Store(true)
 		}
 	case removed(out):
@@ -116,16 +118,14 @@ func (x *exit) count(n uint64, stored bool) {
 	if box.durable == nil && box.stats.consumers.Load() == 0 { // a consumer records its use when it closes
 		box.lastUse.use(ms.now())
 	}
-	box.ledger.add(x.reason, n)
+	box.ledger.Add(x.reason, n)
 	box.stats.left.Add(n)
 	if box.topicLedger != nil {
-		box.topicLedger.add(x.reason, n)
+		box.topicLedger.Add(x.reason, n)
 	}
-	ms.totals.add(x.reason, n)
+	ms.totals.Add(x.reason, n)
 	ms.trace.exit(x, stored)
-	if reasons[x.reason].level != notLogged {
-		ms.exitLog.note(exitLogKey{box.dest, box.durable, x.reason, x.bin != 0}, n, x.msg)
-	}
+	ms.exitLog.Note(ledger.Subject{Destination: box.dest, Durable: box.durable, Reason: x.reason, InBin: x.bin != 0}, n, x.msg)
 }
 
 // countVolatile records that n non-persistent messages have left.

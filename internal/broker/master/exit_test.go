@@ -7,7 +7,6 @@ import (
 	"go/token"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +16,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -94,22 +95,9 @@ func isNotABatch(receiver ast.Expr) bool {
 	return false
 }
 
-// TestReasonsAreDocumented checks that docs/reference/reasons.md has a table row for every Reason.
-func TestReasonsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/reasons.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for r := range Reasons() {
-		if row := "| `" + r.String() + "` | " + r.Description(); r.String() == "" || !bytes.Contains(page, []byte(row)) {
-			t.Errorf("docs/reference/reasons.md has no row %q", row)
-		}
-	}
-}
+type counted map[ledger.Reason]uint64
 
-type counted map[Reason]uint64
-
-func countsOf(b Balance) counted {
+func countsOf(b ledger.Balance) counted {
 	all := counted(maps.Collect(b.Exits()))
 	maps.Insert(all, b.NotEnqueued())
 	return all
@@ -118,7 +106,7 @@ func countsOf(b Balance) counted {
 // wantBalance waits until a destination has exactly these counts.
 func (r *rig) wantBalance(d message.Destination, enqueued, pending uint64, want counted) {
 	r.t.Helper()
-	var b Balance
+	var b ledger.Balance
 	for range 200 {
 		r.quiet()
 		s, _ := r.b.Destination(d)
@@ -160,17 +148,17 @@ func (r *rig) settleAs(d *broker.Delivery, how broker.Outcome) {
 	r.must(wait(r.t, func(done func(error)) { d.Sub.Settle(d.ID, d.ID, how, nil, done) }))
 }
 
-func withPolicy(change func(*Policy)) func(*Config) {
+func withPolicy(change func(*policy.Policy)) func(*Config) {
 	return func(c *Config) {
 		withBin(c)
-		c.Policies.Default = &Entry{Policy: policyWith(change)}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(change)}
 	}
 }
 
 var sharedDLQ = queueNamed("ActiveMQ.DLQ")
 
 func TestExitsOfConsumers(t *testing.T) {
-	r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = 0 })), queueNamed("q")
+	r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries = 0 })), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 5)
 	a.send(volatileMessage(q, "6"), nil)
@@ -180,7 +168,7 @@ func TestExitsOfConsumers(t *testing.T) {
 	for i, how := range []broker.Outcome{{}, {Skipped: true}, {Result: broker.Failed}, {Result: broker.Poisoned}, {Result: broker.Received}, {}, {Result: broker.Poisoned}} {
 		r.settleAs(got[i], how)
 	}
-	r.wantBalance(q, 7, 1, counted{ReasonAcknowledged: 2, ReasonSkipped: 1, ReasonRedeliveryLimit: 1, ReasonRejected: 1, ReasonFailedDiscarded: 1})
+	r.wantBalance(q, 7, 1, counted{ledger.Acknowledged: 2, ledger.Skipped: 1, ledger.RedeliveryLimit: 1, ledger.Rejected: 1, ledger.FailedDiscarded: 1})
 	r.wantBalance(sharedDLQ, 2, 2, counted{})
 	r.b.ResetStatistics(message.Destination{})
 	r.wantBalance(sharedDLQ, 2, 2, counted{})
@@ -193,14 +181,16 @@ func TestExitsOfConsumers(t *testing.T) {
 
 func TestExitsOfPolicies(t *testing.T) {
 	for name, c := range map[string]struct {
-		kind          DeadLetterKind
-		expired, full Reason
+		kind          policy.DeadLetterKind
+		expired, full ledger.Reason
 	}{
-		"shared":     {DeadLetterShared, ReasonExpired, ReasonQueueFull},
-		"discarding": {DeadLetterDiscard, ReasonExpiredDiscarded, ReasonQueueFullDiscarded},
+		"shared":     {policy.DeadLetterShared, ledger.Expired, ledger.QueueFull},
+		"discarding": {policy.DeadLetterDiscard, ledger.ExpiredDiscarded, ledger.QueueFullDiscarded},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, q := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind, p.QueueMessages, p.Overflow = c.kind, 2, OverflowDropOldest })), queueNamed("q")
+			r, q := newRig(t, withPolicy(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.QueueMessages, p.Overflow = c.kind, 2, policy.OverflowDropOldest
+			})), queueNamed("q")
 			a := r.connect("")
 			a.sends(q, 1, 2)
 			old := persistent(q, "3")
@@ -227,9 +217,9 @@ func TestExitsOfOperators(t *testing.T) {
 	d := a.expect("4")[0]
 	r.must(r.b.Purge(t.Context(), "q"))
 	ack(t, d, false) // the purge has counted this message
-	r.wantBalance(q, 7, 0, counted{ReasonMoved: 2, ReasonRemoved: 1, ReasonPurged: 4})
+	r.wantBalance(q, 7, 0, counted{ledger.Moved: 2, ledger.Removed: 1, ledger.Purged: 4})
 	r.must(r.b.Delete(t.Context(), "other"))
-	r.wantTotals(counted{ReasonMoved: 2, ReasonRemoved: 1, ReasonPurged: 4, ReasonDeleted: 2})
+	r.wantTotals(counted{ledger.Moved: 2, ledger.Removed: 1, ledger.Purged: 4, ledger.Deleted: 2})
 	r.wantInBin(6)
 }
 
@@ -257,13 +247,13 @@ func TestQueueThatAClientDeletesGoesToTheBin(t *testing.T) {
 	}
 	a.sends(queueNamed("q"), 1, 2)
 	r.must(wait(t, func(done func(error)) { a.c.Delete(queueNamed("q"), done) }))
-	r.wantTotals(counted{ReasonDeleted: 2})
+	r.wantTotals(counted{ledger.Deleted: 2})
 	r.restoreAll(Change{Done: 2})
 	r.wantBodies("q", "1", "2")
 }
 
 func TestExitsOfSubscriptions(t *testing.T) {
-	r, topic := newRig(t, withPolicy(func(p *Policy) { p.PendingLimit = 1 })), topicNamed("t")
+	r, topic := newRig(t, withPolicy(func(p *policy.Policy) { p.PendingLimit = 1 })), topicNamed("t")
 	a := r.connect("a")
 	a.sends(topic, 0, 0)
 	for _, name := range []string{"replaced", "unsubscribed"} {
@@ -271,17 +261,17 @@ func TestExitsOfSubscriptions(t *testing.T) {
 	}
 	live := a.subscribe(broker.Spec{Destination: topic, Prefetch: 1})
 	a.sends(topic, 1, 3)
-	r.wantBalance(topic, 9, 8, counted{ReasonNoSubscription: 1, ReasonSlowSubscriber: 1})
+	r.wantBalance(topic, 9, 8, counted{ledger.NoSubscription: 1, ledger.SlowSubscriber: 1})
 	r.must(wait(t, live.Close))
 	r.must(wait(t, func(done func(error)) { a.c.RemoveDurable("a", "unsubscribed", done) }))
 	a.subscribe(broker.Spec{Destination: topic, DurableName: "replaced", Selector: "color = 'red'"})
-	r.wantBalance(topic, 9, 0, counted{ReasonNoSubscription: 1, ReasonSlowSubscriber: 1, ReasonSubscriberClosed: 2, ReasonUnsubscribed: 3, ReasonSubscriptionReplaced: 3})
+	r.wantBalance(topic, 9, 0, counted{ledger.NoSubscription: 1, ledger.SlowSubscriber: 1, ledger.SubscriberClosed: 2, ledger.Unsubscribed: 3, ledger.SubscriptionReplaced: 3})
 	r.wantInBin(3)
 }
 
 func TestNotEnqueued(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: queueNamed("filter"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("filter"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}}}}
 	})
 	a, q, topic := r.connect(""), queueNamed("q"), topicNamed("t")
 	for range 2 {
@@ -289,16 +279,16 @@ func TestNotEnqueued(t *testing.T) {
 			r.must(a.c.SendFrom(broker.Producer{ID: "once"}, persistent(q, "1"), nil, done))
 		}))
 	}
-	r.wantBalance(q, 1, 1, counted{ReasonDuplicate: 1})
+	r.wantBalance(q, 1, 1, counted{ledger.Duplicate: 1})
 	for range 8 { // on several shards
 		a.subscribe(broker.Spec{Destination: topic, Selector: "color = 'blue'"})
 	}
 	a.subscribe(broker.Spec{Destination: topic, Selector: "color = 'red'"})
 	a.send(persistent(topic, "red").With("color", "red"), nil)
 	a.send(persistent(topic, "green").With("color", "green"), nil)
-	r.wantBalance(topic, 1, 1, counted{ReasonNoSubscription: 1})
+	r.wantBalance(topic, 1, 1, counted{ledger.NoSubscription: 1})
 	a.send(persistent(queueNamed("filter"), "green"), nil)
-	r.wantTotals(counted{ReasonDuplicate: 1, ReasonNoSubscription: 1, ReasonNoRoute: 1})
+	r.wantTotals(counted{ledger.Duplicate: 1, ledger.NoSubscription: 1, ledger.NoRoute: 1})
 }
 
 // A dead letter that a consumer rejects stays in its queue, and does not block the other messages.
@@ -311,7 +301,7 @@ func TestRejectedDeadLetterStays(t *testing.T) {
 		r.settleAs(a.expect("1")[0], broker.Outcome{Result: broker.Poisoned})
 		ack(t, a.expect("2")[0], false)
 		a.nothing(r)
-		r.wantBalance(sharedDLQ, 2, 1, counted{ReasonAcknowledged: 1})
+		r.wantBalance(sharedDLQ, 2, 1, counted{ledger.Acknowledged: 1})
 
 		time.Sleep(holdTime)
 		d := a.expect("1")[0]
@@ -335,12 +325,14 @@ func TestRejectedDeadLetterStays(t *testing.T) {
 }
 
 func TestDeadLetterTopicWithoutSubscriberUsesTheBin(t *testing.T) {
-	r, q := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true })), queueNamed("q")
+	r, q := newRig(t, withPolicy(func(p *policy.Policy) {
+		p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, true
+	})), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 1)
 	a.subscribe(broker.Spec{Destination: q})
 	r.settleAs(a.expect("1")[0], broker.Outcome{Result: broker.Poisoned})
-	r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
+	r.wantBalance(q, 1, 0, counted{ledger.DeadLetterTopic: 1})
 	r.restoreAll(Change{Done: 1})
 	a.expect("1")
 }
@@ -375,27 +367,15 @@ func TestExitLogIsRateLimited(t *testing.T) {
 		for _, d := range got[1:] {
 			r.settleAs(d, broker.Outcome{Result: broker.Poisoned})
 		}
-		r.wantBalance(q, 4, 0, counted{ReasonAcknowledged: 1, ReasonRejected: 3})
+		r.wantBalance(q, 4, 0, counted{ledger.Acknowledged: 1, ledger.Rejected: 3})
 		if lines.count("destination=queue://q reason=rejected messages=1 id=ID:2") != 1 || lines.count("reason=") != 1 {
 			t.Fatalf("the log has:\n%s", &lines.text)
 		}
-		time.Sleep(3 * auditPeriod)
+		time.Sleep(3 * ledger.LogPeriod)
 		if lines.count("reason=rejected messages=2") != 1 || lines.count("reason=") != 2 {
 			t.Fatalf("the log has:\n%s", &lines.text)
 		}
 	})
-}
-
-func TestExitLogIsBoundedOverDestinations(t *testing.T) {
-	var lines logLines
-	l := exitLog{logger: slog.New(slog.NewTextHandler(&lines, nil))}
-	for i := range maxExitLogKeys + 500 {
-		l.note(exitLogKey{destination: queueNamed(strings.Repeat("q", i+1)), reason: ReasonRejected}, 1, nil)
-	}
-	l.flush()
-	if n := lines.count("reason="); n != maxExitLogKeys+1 || lines.count("(others) reason=rejected messages=500") != 1 {
-		t.Errorf("the log has %d lines, want %d with one for the other destinations", n, maxExitLogKeys+1)
-	}
 }
 
 // A removal that bypasses exit.go is not counted, so the audit reports a difference in the queue's
@@ -407,20 +387,20 @@ func TestAuditFindsAnUncountedRemoval(t *testing.T) {
 		r.connect("").sends(q, 1, 3)
 		box, err := r.b.current().lookupQueue("test", "q")
 		r.must(err)
-		_, err = r.b.current().proposeAndWait(t.Context(), "test", (&exit{box: box, reason: ReasonPurged}).batch(), nil)
+		_, err = r.b.current().proposeAndWait(t.Context(), "test", (&exit{box: box, reason: ledger.Purged}).batch(), nil)
 		r.must(err)
 		time.Sleep(5 * auditPeriod)
 		if lines.count("balance is wrong") != 1 || lines.count("unaccounted=3") != 1 {
 			t.Fatalf("the log has:\n%s", &lines.text)
 		}
-		box.ledger.add(ReasonPurged, 3) // the rig checks the balance at the end
+		box.ledger.Add(ledger.Purged, 3) // the rig checks the balance at the end
 	})
 }
 
 func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "few.>", Policy: policyWith(func(p *Policy) { p.MaxDestinations = 1 })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "few.>", Policy: policyWith(func(p *policy.Policy) { p.MaxDestinations = 1 })}}
 		})
 		a := r.connect("")
 		a.send(persistent(queueNamed("few.late"), "1").With(propDelay, int64(1000)), nil)
@@ -433,7 +413,7 @@ func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.expectAdvisories("MessageDLQd.Queue.few.late orignalMessageId=ID:1")
 		w.nothing(r) // the non-persistent message is discarded
-		r.wantTotals(counted{ReasonUnroutable: 2})
+		r.wantTotals(counted{ledger.Unroutable: 2})
 		r.wantBalance(sharedDLQ, 1, 1, counted{})
 		if m := r.take(sharedDLQ); string(m.Body) != "1" || m.Original != queueNamed("few.late") || !isDeadLetter(m) {
 			t.Errorf("the dead letter is %+v", m)
@@ -444,7 +424,7 @@ func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 func TestFirstPartOfAListDiscardsNoScheduledMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "metrics.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "metrics.>", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard })}}
 		})
 		for _, list := range []message.Destination{{Kind: message.TempQueue, Name: "gone,queue://orders"}, queueNamed("metrics.cpu,orders")} {
 			if letter := r.b.current().unroutableLetter(persistent(list, "1"), broker.ErrUnknown); letter == nil || !retryable(letter) {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -54,7 +55,7 @@ func (v volume) plus(o volume) volume  { return volume{v.messages + o.messages, 
 func (v volume) minus(o volume) volume { return volume{v.messages - o.messages, v.bytes - o.bytes} }
 
 // over returns the part of v that exceeds the limits of a policy.
-func (v volume) over(p *Policy) (excess volume) {
+func (v volume) over(p *policy.Policy) (excess volume) {
 	if p.QueueMessages > 0 {
 		excess.messages = max(v.messages-p.QueueMessages, 0)
 	}
@@ -64,7 +65,7 @@ func (v volume) over(p *Policy) (excess volume) {
 	return excess
 }
 
-func (v volume) fits(p *Policy) bool { return v.over(p) == volume{} }
+func (v volume) fits(p *policy.Policy) bool { return v.over(p) == volume{} }
 
 // A sharedVolume is a volume that several goroutines change. Each change stores a new pointer.
 type sharedVolume struct{ atomic.Pointer[volume] }
@@ -105,11 +106,11 @@ func (in *intake) cannotDrop() bool { return in.overflowPaused.Load() || in.stal
 // master would otherwise admit another burst before its first move is refused.
 func (b *mailbox) inheritStall(queues map[string]*mailbox) {
 	p := b.policy()
-	if b.startExcess == (volume{}) || !p.dropsOldest() || p.destroysOverflow(b.dest) {
+	if b.startExcess == (volume{}) || !p.DropsOldest() || p.DestroysOverflow(b.dest) {
 		return
 	}
-	all, to := b.volume(), p.DeadLetter.destinationFor(b, b.dest.Name)
-	if dlq := queues[to.Name]; dlq != nil && to.Kind == message.Queue && dlq.policy().Overflow != OverflowDropOldest {
+	all, to := b.volume(), b.deadLetterDestination(&p.DeadLetter, b.dest.Name)
+	if dlq := queues[to.Name]; dlq != nil && to.Kind == message.Queue && dlq.policy().Overflow != policy.OverflowDropOldest {
 		b.intake.stalled.Store(dlq.full(volume{}, volume{1, all.bytes / max(all.messages, 1)}) != nil)
 	}
 }
@@ -130,11 +131,11 @@ func (b *mailbox) bounded(noDrop bool) bool {
 	switch p := b.policy(); {
 	case p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() || b.retained != nil:
 		return false
-	case p.Overflow == OverflowDropOldest:
+	case p.Overflow == policy.OverflowDropOldest:
 		return noDrop || b.intake.cannotDrop()
 	case b.durable != nil: // a full subscription blocks its whole topic, so a default entry does not suffice
 		all := &b.shard.master.rules().Policies
-		return all.entry(b.dest) != all.Default
+		return all.EntryFor(b.dest) != all.Default
 	}
 	return true
 }
@@ -295,7 +296,7 @@ func (ms *master) countPrepared(touches []store.Touch, sign int64) {
 // queueFull is the blockReason for a queue that has reached its message or byte limit.
 type queueFull struct {
 	box        *mailbox
-	policy     *Policy
+	policy     *policy.Policy
 	used, need volume
 	undecided  bool   // only the reservations of messages in flight are in the way
 	alias      string // replaces the destination's name in errors, unless it is empty
@@ -348,7 +349,7 @@ func (o *queueFull) String() string {
 func (o *queueFull) explain() string {
 	key, unit, used, need, limit := o.limit()
 	text := fmt.Sprintf("%s would exceed its %s of %d", o.name(), key, limit)
-	if o.policy.Overflow == OverflowDropOldest {
+	if o.policy.Overflow == policy.OverflowDropOldest {
 		text += `, and overflow="dropOldest" would drop messages`
 	}
 	return fmt.Sprintf("%s: raise the limit in the queue's <policyEntry> (%d %s are pending, and the request adds %d)", text, used, unit, need)
@@ -440,14 +441,14 @@ func (c *localConn) checkKeepable(op string, s *outgoing) error {
 	e := queue.Entry{Size: int(s.size), Volatile: s.stored == 0}
 	box := s.boxes[0]
 	ms, p := box.shard.master, box.policy()
-	p.measure(&e, s.msg)
-	if !p.oversized(&e) || s.producer.Forwarded || !local(s.msg, nil) || ms.isDuplicate(s) {
+	measureStored(p, &e, s.msg)
+	if !oversized(p, &e) || s.producer.Forwarded || !local(s.msg, nil) || ms.isDuplicate(s) {
 		return nil
 	}
-	if !p.DeadLetter.discards(e.Volatile, queue.Overflow) {
-		to := p.DeadLetter.destinationFor(box, box.dest.Name)
+	if !p.DeadLetter.Discards(e.Volatile, queue.Overflow) {
+		to := box.deadLetterDestination(&p.DeadLetter, box.dest.Name)
 		next := ms.policy(to)
-		passesOn := next.Overflow == OverflowDropOldest && ms.rules().Policies.overflowFate(&mailbox{dest: to}) != overflowDestroyed
+		passesOn := next.Overflow == policy.OverflowDropOldest && overflowFate(&ms.rules().Policies, &mailbox{dest: to}) != overflowDestroyed
 		if to.Kind != message.Queue || pendingVolume(&e, s.msg).fits(next) || ms.rules().applyTo(to) || passesOn {
 			return nil
 		}

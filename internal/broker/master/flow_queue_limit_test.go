@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -54,12 +55,12 @@ func TestAFullQueueRejects(t *testing.T) {
 	seen := make(chan Event, 100)
 	r := newRig(t, func(c *Config) {
 		c.Observe = func(e Event) { seen <- e }
-		c.Policies.Entries = []Entry{
-			{Pattern: "few", Policy: policyWith(func(p *Policy) {
+		c.Policies.Entries = []policy.Entry{
+			{Pattern: "few", Policy: policyWith(func(p *policy.Policy) {
 				p.QueueMessages, p.ProducerFlowControl, p.Advise.WhenFull = 2, false, true
 			})},
-			{Pattern: "small", Policy: policyWith(func(p *Policy) { p.QueueBytes, p.ProducerFlowControl = 1000, false })},
-			{Pattern: "drops", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })},
+			{Pattern: "small", Policy: policyWith(func(p *policy.Policy) { p.QueueBytes, p.ProducerFlowControl = 1000, false })},
+			{Pattern: "drops", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 1, policy.OverflowDropOldest })},
 		}
 	})
 	a := r.connect("me")
@@ -91,7 +92,7 @@ func TestFullQueueBlocksItsSender(t *testing.T) {
 		var log logBuffer
 		r := newRig(t, func(c *Config) {
 			c.Logger = log.logger()
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}
 		})
 		a, b := r.connect("a"), r.connect("b")
 		a.sends(queueNamed("q"), 1, 1)
@@ -122,19 +123,21 @@ type usedStore struct {
 func (s usedStore) Usage() store.Usage { return store.Usage{Used: s.used.Load()} }
 
 // limitedTo3 limits the queue and the topic "small", and makes that queue the dead letter queue of "source".
-func limitedTo3(change func(*Policy)) func(*Config) {
+func limitedTo3(change func(*policy.Policy)) func(*Config) {
 	return func(c *Config) {
 		withBin(c)
-		small := policyWith(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 3, false; change(p) })
-		c.Policies.Entries = []Entry{
+		small := policyWith(func(p *policy.Policy) { p.QueueMessages, p.ProducerFlowControl = 3, false; change(p) })
+		c.Policies.Entries = []policy.Entry{
 			{Pattern: "small", Policy: small}, {Kind: message.Topic, Pattern: "small", Policy: small},
-			{Pattern: "source", Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue, p.QueueMessages, p.Overflow = "small", 5, OverflowDropOldest })},
+			{Pattern: "source", Policy: policyWith(func(p *policy.Policy) {
+				p.DeadLetter.Queue, p.QueueMessages, p.Overflow = "small", 5, policy.OverflowDropOldest
+			})},
 		}
 	}
 }
 
 func TestConcurrentSendersFillAQueueExactly(t *testing.T) {
-	for limit, change := range map[string]func(*Policy){"messages": func(*Policy) {}, "bytes": func(p *Policy) { p.QueueMessages, p.QueueBytes = 0, 35000 }} {
+	for limit, change := range map[string]func(*policy.Policy){"messages": func(*policy.Policy) {}, "bytes": func(p *policy.Policy) { p.QueueMessages, p.QueueBytes = 0, 35000 }} {
 		for mode, build := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "volatile": volatileMessage} {
 			simulate(t, limit+"/"+mode, func(t *testing.T) {
 				r := newRig(t, limitedTo3(change))
@@ -222,7 +225,7 @@ func TestQueueLimitAtEveryEntrance(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, limitedTo3(func(*Policy) {}))
+			r := newRig(t, limitedTo3(func(*policy.Policy) {}))
 			test(t, r, r.connect(""))
 		})
 	}
@@ -230,9 +233,9 @@ func TestQueueLimitAtEveryEntrance(t *testing.T) {
 
 func TestOperatorsNeitherExceedNorDisplace(t *testing.T) {
 	small := queueNamed("small")
-	for name, overflow := range map[string]Overflow{"reject": OverflowReject, "dropOldest": OverflowDropOldest} {
+	for name, overflow := range map[string]policy.Overflow{"reject": policy.OverflowReject, "dropOldest": policy.OverflowDropOldest} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, limitedTo3(func(p *Policy) { p.Overflow = overflow }))
+			r := newRig(t, limitedTo3(func(p *policy.Policy) { p.Overflow = overflow }))
 			ctx, c, want := t.Context(), r.connect(""), Change{Done: 3, Left: 2}
 			c.sends(queueNamed("q"), 1, 5)
 			preview := &Review{DryRun: true}
@@ -265,15 +268,15 @@ func TestReloadDrops(t *testing.T) {
 	c.sends(queueNamed("q"), 1, 5)
 	c.sends(topicNamed("t"), 1, 5)
 	r.quiet()
-	next := Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.PendingLimit = 2, OverflowDropOldest, 2 })}}
+	next := policy.Set{Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow, p.PendingLimit = 2, policy.OverflowDropOldest, 2 })}}
 	const stored = "queue://q: 3 of 5 pending messages exceed the new limit, and would be dead-lettered to queue://ActiveMQ.DLQ, whose own limit can destroy as many messages"
 	if got, err := r.b.ReloadDrops(next); err != nil || len(got) != 2 || got[0] != stored || !strings.HasPrefix(got[1], "topic://t: 2 of 5 ") {
 		t.Errorf("master: %q, %v", got, err)
 	}
-	if got := StoredDrops(r.st.Queues(), Policies{}, next); len(got) != 1 || got[0] != stored {
+	if got := StoredDrops(r.st.Queues(), policy.Set{}, next); len(got) != 1 || got[0] != stored {
 		t.Errorf("slave: %q", got)
 	}
-	next = Policies{Entries: []Entry{{Kind: message.Queue, Pattern: "q", Policy: next.Default.Policy}}}
+	next = policy.Set{Entries: []policy.Entry{{Kind: message.Queue, Pattern: "q", Policy: next.Default.Policy}}}
 	for _, fate := range []string{"be dead-lettered", "be dead-lettered; non-persistent messages would be destroyed"} {
 		if got, err := r.b.ReloadDrops(next); err != nil || len(got) != 1 || !strings.HasSuffix(got[0], fate) {
 			t.Errorf("got %q, %v, want %q", got, err, fate)
@@ -286,34 +289,34 @@ func TestReloadDrops(t *testing.T) {
 // The oldest messages can be much smaller than the average, so a count would promise too small a loss.
 func TestReloadDropsGivesBytesForAByteLimit(t *testing.T) {
 	queues := []store.QueueInfo{{Name: "q", Depth: 200, Bytes: 200_000}}
-	next := defaultEntry(func(p *Policy) {
-		p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 190_000, OverflowDropOldest, DeadLetterDiscard
+	next := defaultEntry(func(p *policy.Policy) {
+		p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 190_000, policy.OverflowDropOldest, policy.DeadLetterDiscard
 	}).Policies
 	const want = "queue://q: the oldest of 200 pending messages exceed the new limit by 10000 of 200000 bytes, and would be destroyed"
-	if got := StoredDrops(queues, Policies{}, next); len(got) != 1 || got[0] != want {
+	if got := StoredDrops(queues, policy.Set{}, next); len(got) != 1 || got[0] != want {
 		t.Errorf("got %q", got)
 	}
 }
 
 // A full dead letter queue holds back the excess of an earlier reload, which has promised to keep the messages.
 func TestReloadDropsReportsAWorseFate(t *testing.T) {
-	policies := func(dlq Overflow) Policies {
-		return Policies{Entries: []Entry{
-			{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })},
-			{Kind: message.Queue, Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, dlq })},
+	policies := func(dlq policy.Overflow) policy.Set {
+		return policy.Set{Entries: []policy.Entry{
+			{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 1, policy.OverflowDropOldest })},
+			{Kind: message.Queue, Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 1, dlq })},
 		}}
 	}
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		r.connect("").sends(queueNamed("q"), 1, 6)
-		r.must(r.b.Reload(Rules{Policies: policies(OverflowReject)}))
+		r.must(r.b.Reload(Rules{Policies: policies(policy.OverflowReject)}))
 		time.Sleep(time.Second)
-		if got, err := r.b.ReloadDrops(policies(OverflowReject)); len(got) != 0 || err != nil {
+		if got, err := r.b.ReloadDrops(policies(policy.OverflowReject)); len(got) != 0 || err != nil {
 			t.Errorf("without a change: %q, %v", got, err)
 		}
-		got, err := r.b.ReloadDrops(policies(OverflowDropOldest))
+		got, err := r.b.ReloadDrops(policies(policy.OverflowDropOldest))
 		r.must(err)
-		r.must(r.b.Reload(Rules{Policies: policies(OverflowDropOldest)}))
+		r.must(r.b.Reload(Rules{Policies: policies(policy.OverflowDropOldest)}))
 		time.Sleep(2 * holdTime)
 		if left := r.depth(queueNamed("q")) + r.depth(queueNamed("ActiveMQ.DLQ")); left != 2 || len(got) != 1 || !strings.Contains(got[0], "4 of 5") {
 			t.Errorf("%d of 6 messages are left after the preview %q", left, got)
@@ -336,7 +339,7 @@ func TestResendNeedsNoSpace(t *testing.T) {
 		"bridge":      {p: broker.Producer{ID: "x", Forwarded: true}, m: volatileMessage(small, "3")},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(c *Config) { limitedTo3(func(*Policy) {})(c); c.Limits.SendTimeout = -1 })
+			r := newRig(t, func(c *Config) { limitedTo3(func(*policy.Policy) {})(c); c.Limits.SendTimeout = -1 })
 			c := r.connect("")
 			c.sends(small, 1, 2)
 			for range 2 {
@@ -360,7 +363,7 @@ func TestResendNeedsNoSpace(t *testing.T) {
 func TestCommitAfterAPurgeRespectsTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false }).Policies
 		})
 		c, q := r.connect(""), queueNamed("q")
 		c.sends(q, 1, 1)
@@ -382,7 +385,7 @@ func TestCommitAfterAPurgeRespectsTheLimit(t *testing.T) {
 func TestPurgeDuringACommitRespectsTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages = 1 }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages = 1 }).Policies
 		})
 		c, q := r.connect(""), queueNamed("q")
 		c.sends(q, 1, 1)
@@ -408,7 +411,7 @@ func TestReplacingCommitDelaysNobody(t *testing.T) {
 	for name, limit := range map[string]int64{"commit": 2, "send": 3} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages = limit }).Policies
+				c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages = limit }).Policies
 			})
 			q := queueNamed("q")
 			r.connect("").sends(q, 1, 2)
@@ -480,8 +483,8 @@ func TestDropOldestDropsOnlyTheExcess(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withBin(c)
-				c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) {
-					p.QueueBytes, p.Overflow, p.DeadLetter.Kind = (fitting+1)*size, OverflowDropOldest, DeadLetterDiscard
+				c.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+					p.QueueBytes, p.Overflow, p.DeadLetter.Kind = (fitting+1)*size, policy.OverflowDropOldest, policy.DeadLetterDiscard
 				})}}
 			})
 			fill(r, r.connect(""))
@@ -495,7 +498,9 @@ func TestDropOldestDropsOnlyTheExcess(t *testing.T) {
 func TestDropOldestKeepsANewUrgentMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.Prioritized = 3, OverflowDropOldest, true })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+				p.QueueMessages, p.Overflow, p.Prioritized = 3, policy.OverflowDropOldest, true
+			})}}
 		})
 		a, urgent := r.connect(""), persistent(queueNamed("q"), "urgent")
 		a.sends(queueNamed("q"), 1, 3)
@@ -510,7 +515,9 @@ func TestReplacingCommitAtTheByteLimit(t *testing.T) {
 	q := queueNamed("q")
 	for size, m := range map[int]*message.Message{storedSize(persistent(q, "1"), 1): persistent(q, "1"), volatileMessage(q, "1").Size(): volatileMessage(q, "1")} {
 		simulate(t, fmt.Sprint("persistent ", m.Persistent), func(t *testing.T) {
-			r := newRig(t, func(c *Config) { c.Policies = defaultEntry(func(p *Policy) { p.QueueBytes = int64(size) }).Policies })
+			r := newRig(t, func(c *Config) {
+				c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueBytes = int64(size) }).Policies
+			})
 			c := r.connect("")
 			c.send(m, nil)
 			sub := c.subscribe(broker.Spec{Destination: q})
@@ -533,19 +540,19 @@ func TestReplacingCommitAtTheByteLimit(t *testing.T) {
 func TestDropOldestRefusesAMessageThatItWouldDestroy(t *testing.T) {
 	for name, tt := range map[string]struct {
 		pattern        string
-		kind           DeadLetterKind
+		kind           policy.DeadLetterKind
 		volatile, kept bool
 	}{
-		"dead-lettered":          {pattern: "q", kind: DeadLetterShared, kept: true},
-		"discarded":              {pattern: "q", kind: DeadLetterDiscard},
-		"non-persistent":         {pattern: "q", kind: DeadLetterShared, volatile: true},
-		"limited shared DLQ":     {pattern: ">", kind: DeadLetterShared},
-		"limited individual DLQ": {pattern: ">", kind: DeadLetterIndividual},
+		"dead-lettered":          {pattern: "q", kind: policy.DeadLetterShared, kept: true},
+		"discarded":              {pattern: "q", kind: policy.DeadLetterDiscard},
+		"non-persistent":         {pattern: "q", kind: policy.DeadLetterShared, volatile: true},
+		"limited shared DLQ":     {pattern: ">", kind: policy.DeadLetterShared},
+		"limited individual DLQ": {pattern: ">", kind: policy.DeadLetterIndividual},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Pattern: tt.pattern, Policy: policyWith(func(p *Policy) {
-					p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 5000, OverflowDropOldest, tt.kind
+				c.Policies.Entries = []policy.Entry{{Pattern: tt.pattern, Policy: policyWith(func(p *policy.Policy) {
+					p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 5000, policy.OverflowDropOldest, tt.kind
 				})}}
 			})
 			c, q, large := r.connect(""), queueNamed("q"), strings.Repeat("x", 4999) // the header exceeds the limit
@@ -591,11 +598,11 @@ func TestRefusedOverflowStaysAvailable(t *testing.T) {
 		} {
 			simulate(t, mode+"/"+name, func(t *testing.T) {
 				r := newRig(t, func(c *Config) {
-					c.Policies.Entries = []Entry{
-						{Pattern: "q", Policy: policyWith(func(p *Policy) {
-							p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, OverflowDropOldest, true
+					c.Policies.Entries = []policy.Entry{
+						{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+							p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, policy.OverflowDropOldest, true
 						})},
-						{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 5000 })},
+						{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 5000 })},
 					}
 				})
 				c := r.connect("")
@@ -612,9 +619,11 @@ func TestRefusedOverflowStaysAvailable(t *testing.T) {
 func TestStallOutlastsItsMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{
-				{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.ProducerFlowControl = 1, OverflowDropOldest, false })},
-				{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })},
+			c.Policies.Entries = []policy.Entry{
+				{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+					p.QueueMessages, p.Overflow, p.ProducerFlowControl = 1, policy.OverflowDropOldest, false
+				})},
+				{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })},
 			}
 		})
 		c, q := r.connect(""), queueNamed("q")
@@ -642,9 +651,9 @@ func TestExcessAloneIsNoStall(t *testing.T) {
 		c := r.connect("")
 		c.sends(queueNamed("q"), 1, 3)
 		c.sends(queueNamed(dlq), 0, 0)
-		r.cfg.Policies.Entries = []Entry{
-			{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })},
-			{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages = 2 })},
+		r.cfg.Policies.Entries = []policy.Entry{
+			{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 1, policy.OverflowDropOldest })},
+			{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 2 })},
 		}
 		r.failover()
 		synctest.Wait()
@@ -658,7 +667,7 @@ func TestExcessAloneIsNoStall(t *testing.T) {
 func TestInterruptedCopyStopsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
+			limitedTo3(func(p *policy.Policy) { p.ProducerFlowControl = true })(c)
 			c.Limits.SendTimeout = time.Minute
 		})
 		r.connect("").sends(queueNamed("q"), 1, 5)
@@ -678,7 +687,7 @@ func TestInterruptedCopyStopsWaiting(t *testing.T) {
 func TestCopyReportsDeletedSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
+			limitedTo3(func(p *policy.Policy) { p.ProducerFlowControl = true })(c)
 			c.Limits.SendTimeout = time.Minute
 		})
 		c := r.connect("")
@@ -702,7 +711,7 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 func TestBlockedSendsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
+			limitedTo3(func(p *policy.Policy) { p.ProducerFlowControl = true })(c)
 			c.Limits.SendTimeout, c.Limits.Budget = time.Minute, budget.New(limits.BaseMemory/10)
 		})
 		c, m := r.connect(""), &message.Message{Destination: queueNamed("small"), Persistent: true, Body: make([]byte, 1<<20)}

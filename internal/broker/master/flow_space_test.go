@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -108,7 +109,7 @@ func TestAFullSpillNamesItsHolders(t *testing.T) {
 	}
 	r := newRig(t, func(c *Config) {
 		c.Spill, c.Limits = spill, Limits{Temp: 1 << 40, SendTimeout: -1}
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes = 600 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.PendingBytes = 600 })}
 	})
 	t.Cleanup(func() { spill.Close() })
 	a := r.connect("a")

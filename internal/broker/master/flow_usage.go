@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -620,7 +621,7 @@ func (ms *master) discardOffline(keep int64) {
 		}
 		if excess -= p.B / 2; box.stats.consumers.Load() == 0 {
 			half := Selection{Most: int(box.stats.volatile.Load()/2 + 1)}
-			_, _ = ms.runBulkOp(ms.ctx, "discard", half, &bulkOp{box: box, reason: ReasonOfflineSubscriber, memory: true, urgent: true}) // fails only if the mailbox or the term ends
+			_, _ = ms.runBulkOp(ms.ctx, "discard", half, &bulkOp{box: box, reason: ledger.OfflineSubscriber, memory: true, urgent: true}) // fails only if the mailbox or the term ends
 		}
 	}
 }

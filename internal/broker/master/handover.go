@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -274,7 +275,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 		ms.retained.logVolatileNotes(ctx)
 	}
 	ms.handover.passed.Store(report.Messages)
-	report.Discarded += int64(ms.totals.balance(0).Count(ReasonNotHandedOver))
+	report.Discarded += int64(ms.totals.Balance(0).Count(ledger.NotHandedOver))
 	report.Unacknowledged = ms.handover.unacknowledgedConsumers()
 	return report, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -127,7 +128,7 @@ func (s *subscription) endWithConn() {
 	}
 	s.noteUnacknowledged()
 	if box := s.topicMailbox(); box != nil && !s.detach() && c.master.handover.begun.Load() && !s.readsAdvisories() {
-		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ReasonNotHandedOver) }})
+		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
 	}
 	s.end(queue.Seen)
 }
@@ -384,17 +385,17 @@ func (ms *master) expireDetached(now time.Time) (more bool) {
 	reg.mu.Unlock()
 	for _, d := range ended {
 		for _, s := range d.subs {
-			s.box.shard.inbox.post(event{kind: evFunc, call: func() { s.box.shard.forget(s.box, ReasonNotResumed) }})
+			s.box.shard.inbox.post(event{kind: evFunc, call: func() { s.box.shard.forget(s.box, ledger.NotResumed) }})
 			s.end(queue.Seen)
 		}
 		for _, box := range d.parked {
 			reg.resources.release(&box.charge)
-			box.end(ReasonNotResumed)
+			box.end(ledger.NotResumed)
 		}
 		d.conn.Cancel()
 	}
 	for dest, temp := range temps {
-		ms.releaseTemp(dest, temp, ReasonNotResumed)
+		ms.releaseTemp(dest, temp, ledger.NotResumed)
 	}
 	return more
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -164,7 +165,7 @@ func TestDetachedClientIsDeletedAtAnOverrun(t *testing.T) {
 		sender.send(persistent(m.Destination, string(m.Body[:5000])), nil) // fills the subscriptions' memory
 		sender.send(m, nil)
 		advance(3 * detachedCheck)
-		if n := r.b.Totals().Count(ReasonNotResumed); n != 2*uint64(copies) {
+		if n := r.b.Totals().Count(ledger.NotResumed); n != 2*uint64(copies) {
 			t.Errorf("%d messages were discarded, want %d", n, 2*copies)
 		}
 	})

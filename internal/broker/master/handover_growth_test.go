@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 const handoverTestLimit = 105 << 10 // ten messages of handoverBody
@@ -73,7 +74,7 @@ func TestHandoverPassesOnItsGrowth(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, func(c *Config) {
 					c.Limits.Handover = handoverTestLimit
-					c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 5 })}
+					c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverCount, 5 })}
 				})
 				a := r.connect("")
 				a.send(persistent(q, "creates the queue"), nil)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/handover"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -254,9 +255,9 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	x.report.Messages += int64(passed) - doomed
 	x.report.Discarded += doomed + snap.leaving // a rollback cannot return the latter
 	x.report.Excess += doomed + snap.leaving
-	(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
+	(&exit{box: box, reason: ledger.Purged}).countVolatile(snap.purged)
 	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
-		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)
+		(&exit{box: box, reason: ledger.NotHandedOver}).countVolatile(lost)
 		if target != nil {
 			target.Partial = true
 			x.report.Excess += lost
@@ -569,7 +570,7 @@ func (im *importer) messages(owner string, box *mailbox, list []queue.Carried) {
 func (im *importer) discard(list []queue.Carried) {
 	for _, c := range list {
 		m := c.Value.(*message.Message)
-		im.master.notEnqueued(ReasonDestinationDeleted, m.Destination, nil, m, nil)
+		im.master.notEnqueued(ledger.DestinationDeleted, m.Destination, nil, m, nil)
 	}
 	im.report.Discarded += int64(len(list))
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
@@ -27,7 +29,7 @@ func TestHandoverOfMixedBacklog(t *testing.T) {
 		t.Cleanup(func() { spill.Close() })
 		r := newRig(t, func(c *Config) {
 			c.Spill = spill
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes, p.Prioritized = 8<<10, prioritized })}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.PendingBytes, p.Prioritized = 8<<10, prioritized })}
 		})
 		q, a, random := queueNamed("q"), r.connect(""), rand.New(rand.NewPCG(1, 2))
 		var pending []*message.Message
@@ -135,7 +137,7 @@ func TestUnloggedMoveStopsAtTheFence(t *testing.T) {
 		m, box, _ := r.b.lookupQueue("move", q.Name)
 		forward, result := forwardTo(m, "move", q, a.temp(message.TempQueue, "t")), make(chan Change)
 		go func() {
-			c, _ := m.runBulkOp(t.Context(), "move", Selection{}, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+			c, _ := m.runBulkOp(t.Context(), "move", Selection{}, &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 				time.Sleep(time.Second)
 				return forward(ctx, m)
 			}})

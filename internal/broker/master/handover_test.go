@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -110,9 +112,9 @@ func TestHandoverOfSpilledAndOffloadedMessages(t *testing.T) {
 		t.Cleanup(func() { spill.Close() })
 		r := newRig(t, func(c *Config) {
 			c.Spill, c.Limits.Handover = spill, limit
-			p := DefaultPolicy()
+			p := policy.Default()
 			p.PendingBytes = 4 * size
-			c.Policies.Default = &Entry{Policy: p}
+			c.Policies.Default = &policy.Entry{Policy: p}
 		})
 		q, small, a := queueNamed("q"), queueNamed("small"), r.connect("")
 		for i := range n {
@@ -238,7 +240,7 @@ func TestDetachedObjectsExpire(t *testing.T) {
 	r.quiet()
 	r.b.current().expireDetached(time.Now().Add(2 * time.Hour))
 	r.quiet()
-	if n := r.b.Totals().Count(ReasonNotResumed); n != 3 {
+	if n := r.b.Totals().Count(ledger.NotResumed); n != 3 {
 		t.Errorf("%d messages left as not_resumed, want 3", n)
 	}
 	b := r.connectAs(resuming)
@@ -277,7 +279,7 @@ func TestHandoverWithPermissions(t *testing.T) {
 	revoked := r.cfg.Access().WithoutPermissions()
 	r.cfg.Access = func() *access.Guard { return revoked }
 	r.failover()
-	if n := r.b.Totals().Count(ReasonDestinationDeleted); n != 2 || r.b.VolatileMessages() != 0 {
+	if n := r.b.Totals().Count(ledger.DestinationDeleted); n != 2 || r.b.VolatileMessages() != 0 {
 		t.Errorf("%d messages of a user without permissions were dropped, want 2", n)
 	}
 }
@@ -386,7 +388,7 @@ func TestHandoverDuringMove(t *testing.T) {
 	var moveErr error
 	tasks.Go(func() {
 		master := r.b.current()
-		change, moveErr = master.runMove(context.Background(), "move", Selection{}, &bulkOp{box: r.queueBox("q"), reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		change, moveErr = master.runMove(context.Background(), "move", Selection{}, &bulkOp{box: r.queueBox("q"), reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			pause()
 			return forwardTo(master, "move", message.Destination{}, target)(ctx, m)
 		}})
@@ -419,21 +421,21 @@ func TestHandoverDuringMove(t *testing.T) {
 func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
 		})
 		c, m := r.connect(""), volatileMessage(queueNamed("q"), "expired")
 		c.sends(queueNamed("ActiveMQ.DLQ"), 1, 1)
 		m.Expiration = time.Now().Add(time.Second).UnixMilli()
 		c.send(m, nil)
-		time.Sleep(DefaultPolicy().ExpirePeriod + 2*time.Second)
+		time.Sleep(policy.Default().ExpirePeriod + 2*time.Second)
 		if _, complete := r.b.HandoverSize(); !complete {
 			t.Fatal("the transfer is predicted to discard messages")
 		}
-		r.cfg.Policies = defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+		r.cfg.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
 		if report := r.transfer(); report.Messages != 1 || report.Discarded != 0 {
 			t.Fatalf("got %+v, want 1 message", report)
 		}
-		time.Sleep(DefaultPolicy().ExpirePeriod + 2*time.Second)
+		time.Sleep(policy.Default().ExpirePeriod + 2*time.Second)
 		r.wantBodies("ActiveMQ.DLQ", "1", "expired")
 	})
 }
@@ -442,7 +444,7 @@ func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
 func TestHandoverWaitsForDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
 		})
 		c, m := r.connect(""), volatileMessage(queueNamed("q"), "expired")
 		m.Expiration = time.Now().Add(time.Second).UnixMilli()
@@ -468,14 +470,14 @@ func TestHandoverWaitsForDeadLetters(t *testing.T) {
 func TestSendIsAdmittedAfterTheExport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Limits.SendTimeout, c.Policies = time.Hour, defaultEntry(func(p *Policy) { p.QueueMessages = 1 }).Policies
+			c.Limits.SendTimeout, c.Policies = time.Hour, defaultEntry(func(p *policy.Policy) { p.QueueMessages = 1 }).Policies
 		})
 		q, posted := queueNamed("q"), make(chan error, 1)
 		r.connect("").sends(q, 1, 1)
 		go func() { posted <- errorOf(r.b.Post(t.Context(), volatileMessage(q, "2"))) }()
 		synctest.Wait()
 		r.export()
-		r.reload(defaultEntry(func(*Policy) {}))
+		r.reload(defaultEntry(func(*policy.Policy) {}))
 		wantKind(t, await(t, posted), broker.KindNotMaster)
 	})
 }
@@ -484,8 +486,8 @@ func TestSendIsAdmittedAfterTheExport(t *testing.T) {
 func TestDeadLettersToATopicDuringATransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *Policy) {
-				p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "DLQ."
+			c.Policies = defaultEntry(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, true, "DLQ."
 				p.ExpirePeriod = time.Second
 			}).Policies
 		})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -482,8 +483,8 @@ func wantKind(t testing.TB, err error, k broker.Kind) {
 }
 
 // policyWith returns the default policy with a change applied.
-func policyWith(change func(*Policy)) Policy {
-	p := DefaultPolicy()
+func policyWith(change func(*policy.Policy)) policy.Policy {
+	p := policy.Default()
 	change(&p)
 	return p
 }

@@ -264,7 +264,7 @@ func (s *subscription) creator() creator {
 // one counts toward the user who has created its source. That user could otherwise replace sources until no destination is left.
 func (ms *master) deadLetterCreator(letter *message.Message) creator {
 	rs := &ms.registry.resources
-	if !rs.halfOfDestinations() || letter.Destination == ms.policy(letter.Original).DeadLetter.shared() {
+	if !rs.halfOfDestinations() || letter.Destination == sharedQueueOf(&ms.policy(letter.Original).DeadLetter) {
 		return creator{}
 	}
 	ms.countCreators()

@@ -13,7 +13,9 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -598,7 +600,7 @@ func TestNameIndexAgreesWithMatch(t *testing.T) {
 		w.add(s)
 		var want []string
 		for n := range names {
-			if Match(pattern, n) {
+			if wildcard.Match(pattern, n) {
 				want = append(want, n)
 				if got := len(slices.Collect(w.candidates(n))); got != 1 {
 					t.Fatalf("%q is a candidate for %q %d times", pattern, n, got)
@@ -776,7 +778,7 @@ func BenchmarkManyDestinations(b *testing.B) {
 		}
 	}
 	r := newRig(b, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.MaxDestinations = 2 * n })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.MaxDestinations = 2 * n })}
 	})
 	r.createMany(n, func(batch *store.Batch, i int) { batch.CreateQueue(store.KindQueue, fmt.Sprint("q.", i), nil) })
 	r.createMany(n, func(batch *store.Batch, i int) {

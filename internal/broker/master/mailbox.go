@@ -11,7 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -29,8 +32,8 @@ type mailbox struct {
 	owner    *ownership          // set for a temporary queue
 	shard    *shard
 	stats    counters
-	ledger   ledger
-	label    *traceLabel               // see tracePlace
+	ledger   ledger.Counters
+	label    *trace.Label              // see tracePlace
 	removed  atomic.Bool               // the mailbox has left the registry and accepts no more sends
 	deleted  atomic.Bool               // the shard has processed the removal
 	binned   atomic.Bool               // the deletion has moved the messages to the bin
@@ -62,7 +65,7 @@ type mailbox struct {
 	backfilled  chan struct{} // closed when the backfill has ended; nil if there was none
 	backfillErr error         // why the subscription was refused; valid when backfilled is closed
 
-	topicLedger *ledger // the topic's ledger, for a subscription to exactly one topic; otherwise nil
+	topicLedger *ledger.Counters // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 
 	// Only the shard uses the following fields.
 	machine         *queue.Machine
@@ -106,7 +109,7 @@ type mailbox struct {
 func (b *mailbox) limits() queue.Limits {
 	p := b.policy()
 	l := queue.Limits{
-		Messages: p.WindowMessages, Bytes: p.WindowBytes, Pending: p.pendingBytes(),
+		Messages: p.WindowMessages, Bytes: p.WindowBytes, Pending: p.MemoryLimit(),
 		MaxRedeliveries: p.MaxRedeliveries,
 		RedeliveryDelay: p.RedeliveryDelay.Milliseconds(), NextRedeliveryDelay: p.NextRedeliveryDelay.Milliseconds(),
 		RedeliveryBackOff:  p.RedeliveryBackOff,
@@ -122,8 +125,8 @@ func (b *mailbox) limits() queue.Limits {
 	} else if b.dest.Kind == message.Queue {
 		l.ConsumersBeforeDispatch, l.TimeBeforeDispatch = p.ConsumersBeforeDispatch, p.TimeBeforeDispatch.Milliseconds()
 	}
-	if p.Overflow == OverflowDropOldest && p.QueueBytes > 0 && !b.isTopicSubscriber() {
-		l.Oversized = func(e *queue.Entry) bool { return b.policy().oversized(e) } // a reload reaches the senders before the machine
+	if p.Overflow == policy.OverflowDropOldest && p.QueueBytes > 0 && !b.isTopicSubscriber() {
+		l.Oversized = func(e *queue.Entry) bool { return oversized(b.policy(), e) } // a reload reaches the senders before the machine
 	}
 	if b.lowMemory {
 		l.Messages, l.Bytes, l.Pending = min(l.Messages, 64), min(l.Bytes, 64<<10), min(l.Pending, 64<<10)
@@ -139,7 +142,7 @@ func (b *mailbox) limits() queue.Limits {
 }
 
 // maxWaiting returns the pending message limit of a non-durable topic subscription, or -1.
-func (b *mailbox) maxWaiting(p *Policy) (limit int) {
+func (b *mailbox) maxWaiting(p *policy.Policy) (limit int) {
 	limit = p.PendingLimit
 	if sources := b.sources.Load(); sources != nil && len(*sources) > 0 {
 		spec := &(*sources)[0].sub.spec
@@ -176,7 +179,7 @@ func (b *mailbox) maxSpared() int {
 	free := min(ms.usage.temp.left.Load(), ms.usage.temp.disk.Load())
 	most := free / 2
 	if b.polled() == 0 { // nothing reveals that a polling subscriber is gone, so its backlog gets no minimum
-		most = max(most, int64(b.policy().pendingBytes()))
+		most = max(most, int64(b.policy().MemoryLimit()))
 	}
 	if ms.cfg.Spill != nil && b.stats.volatileBytes.Load() > most || ms.admission.unspilled.Load() > 0 {
 		return 0
@@ -206,10 +209,10 @@ func (b *mailbox) topicLimits(l *queue.Limits) {
 	p := b.policy()
 	l.MaxWaiting, l.MaxSpared, l.Polled = b.maxWaiting(p), b.maxSpared, b.polled()
 	switch p.Eviction {
-	case EvictOldestLowest:
+	case policy.EvictOldestLowest:
 		l.Evict = queue.EvictLowest
 		l.Rank = func(v any) int { return int(v.(*message.Message).Priority) }
-	case EvictUniqueProperty:
+	case policy.EvictUniqueProperty:
 		l.Evict = queue.EvictUnique
 		l.Key = func(v any) any {
 			value, _ := v.(*message.Message).Property(p.EvictionProperty)
@@ -239,7 +242,7 @@ func (b *mailbox) open() *queue.Machine {
 
 // end releases a mailbox that has left the registry. Its non-persistent messages exit with the
 // given reason.
-func (b *mailbox) end(reason Reason) {
+func (b *mailbox) end(reason ledger.Reason) {
 	b.removed.Store(true)
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		b.shard.forget(b, reason)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -17,7 +18,7 @@ func TestPrioritiesSwitchedOff(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, nil)
 			prioritized := func(on bool) {
-				r.cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Prioritized = on })}
+				r.cfg.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Prioritized = on })}
 				r.failover()
 			}
 			send := func(from, to int, priority uint8, kind func(message.Destination, string) *message.Message) {
@@ -63,7 +64,7 @@ func TestPrioritiesSwitchedOff(t *testing.T) {
 // A browser sees all messages of a queue whose priorities were disabled.
 func TestBrowseWithPrioritiesSwitchedOff(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Prioritized = true })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Prioritized = true })}
 	})
 	a := r.connect("")
 	const n = 2*browsePage + 10
@@ -85,7 +86,7 @@ func TestBrowseWithPrioritiesSwitchedOff(t *testing.T) {
 
 func TestUnreadableLaneIsNotOvertaken(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Prioritized = true })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Prioritized = true })}
 	})
 	q := queueNamed("q")
 	r.connect("").sends(q, 1, 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -50,9 +51,9 @@ type master struct {
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks
-	totals      ledger // sum over all destinations
-	trace       traceLog
-	exitLog     exitLog
+	totals      ledger.Counters // sum over all destinations
+	trace       tracer
+	exitLog     *ledger.Log
 	handover    handoverProgress
 	detached    detached
 	wills       wills
@@ -104,7 +105,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.branches.all = map[store.Xid]*branch{}
 	ms.admission.limit = cfg.Limits.InFlight
 	ms.trace.init(ms)
-	ms.exitLog.logger = cfg.Logger
+	ms.exitLog = ledger.NewLog(cfg.Logger)
 	ms.advisor.init(ms)
 	ms.usage.init(ms)
 	ms.scheduler.init(ms)
@@ -182,7 +183,7 @@ func (ms *master) stop(err error) {
 	ms.abort(err)
 	ms.relays.served.Wait()
 	ms.wg.Wait()
-	ms.exitLog.flush()
+	ms.exitLog.Close()
 	if ms.cfg.Spill != nil {
 		if err := ms.cfg.Spill.Clear(); err != nil { // the spilled messages are lost with the term
 			ms.cfg.Logger.Warn("Cannot delete spilled messages", "err", err)

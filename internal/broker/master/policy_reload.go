@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
@@ -97,7 +98,7 @@ func (ms *master) nextRules(rules Rules) (*ruleSet, error) {
 		return nil, errors.New("the path separator cannot change while this node is the master")
 	}
 	if rules.Virtual.Topics == nil {
-		rules.Virtual.Topics = []VirtualTopic{DefaultVirtualTopic()}
+		rules.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 	}
 	return newRuleSet(ms, rules, ms.rules().serial+1)
 }
@@ -110,8 +111,8 @@ func (ms *master) checkRules(next *ruleSet) error {
 // checkPriorities returns a *PriorityError if next switches the priorities of a registered mailbox.
 // The registry's lock is held.
 func (ms *master) checkPriorities(next *ruleSet) error {
-	prioritized := func(p *Policy) bool { return p.Prioritized }
-	if !next.Policies.any(prioritized) && !ms.rules().Policies.any(prioritized) {
+	prioritized := func(p *policy.Policy) bool { return p.Prioritized }
+	if !next.Policies.Any(prioritized) && !ms.rules().Policies.Any(prioritized) {
 		return nil
 	}
 	var e PriorityError
@@ -138,7 +139,7 @@ func (ms *master) checkPriorities(next *ruleSet) error {
 // startInactivityTimers records a use of the queues for which next enables GCInactive. Sends record
 // no use without that setting, so a busy queue would otherwise look inactive.
 func (ms *master) startInactivityTimers(next *ruleSet) {
-	if !next.Policies.any(func(p *Policy) bool { return p.GCInactive }) {
+	if !next.Policies.Any(func(p *policy.Policy) bool { return p.GCInactive }) {
 		return
 	}
 	for _, b := range ms.registry.boxes() {
@@ -158,7 +159,7 @@ func (ms *master) install(next *ruleSet) error {
 	}
 	old := ms.ruleSet.Swap(next)
 	reg.generation.Add(1)
-	if reg.quotas = next.Policies.quotas(); len(reg.quotas) > 0 {
+	if reg.quotas = quotasOf(&next.Policies); len(reg.quotas) > 0 {
 		for _, b := range reg.queues {
 			reg.count(b.dest, 1)
 		}
@@ -166,7 +167,7 @@ func (ms *master) install(next *ruleSet) error {
 			reg.count(t.dest, 1)
 		}
 	}
-	if old.Policies.recovers() || next.Policies.recovers() {
+	if old.Policies.Recovers() || next.Policies.Recovers() {
 		for _, t := range reg.topics {
 			t.resizeRetroactive()
 		}
@@ -179,12 +180,12 @@ func (ms *master) install(next *ruleSet) error {
 func (ms *master) reconfigureShards(boxes []*mailbox, old *ruleSet) {
 	bounded := map[*shard][]*mailbox{}
 	for _, b := range boxes {
-		if b.policy().Overflow == OverflowDropOldest {
+		if b.policy().Overflow == policy.OverflowDropOldest {
 			bounded[b.shard] = append(bounded[b.shard], b)
 		}
 		b.gate.open() // a blocked sender checks the new limit
 	}
-	rescan := old.Policies.any(func(p *Policy) bool { return p.ExpirePeriod <= 0 })
+	rescan := old.Policies.Any(func(p *policy.Policy) bool { return p.ExpirePeriod <= 0 })
 	done := make(chan struct{}, len(ms.shards))
 	for _, s := range ms.shards {
 		s.inbox.post(event{kind: evFunc, call: func() {
@@ -296,8 +297,8 @@ func (ms *master) adviseVirtualChanges(before, after []Event) {
 
 // Rules are the settings of Config that Broker.Reload can change.
 type Rules struct {
-	Policies     Policies
-	Virtual      Virtual // PathSeparators cannot change
+	Policies     policy.Set
+	Virtual      policy.Virtual // PathSeparators cannot change
 	Destinations []message.Destination
 }
 
@@ -323,9 +324,9 @@ func newRuleSet(ms *master, rules Rules, serial uint64) (*ruleSet, error) {
 	if err != nil {
 		return nil, err
 	}
-	rs := &ruleSet{Rules: rules, master: ms, serial: serial, composites: composites, stages: rules.Virtual.stages(), forwarded: rules.Virtual.forwardedSubjects()}
-	rs.stamped = ms.cfg.Stamp.On || ms.cfg.Force != AsSent || rs.Policies.stamps()
-	if rs.Policies.uniform() {
+	rs := &ruleSet{Rules: rules, master: ms, serial: serial, composites: composites, stages: rules.Virtual.Stages(), forwarded: forwardedSubjects(&rules.Virtual)}
+	rs.stamped = ms.cfg.Stamp.On || ms.cfg.Force != AsSent || rs.Policies.Stamps()
+	if rs.Policies.Uniform() {
 		rs.uniform = rs.bind(message.Destination{Kind: message.Queue, Name: "any"})
 	}
 	return rs, nil
@@ -336,22 +337,22 @@ func newRuleSet(ms *master, rules Rules, serial uint64) (*ruleSet, error) {
 func (ms *master) rules() *ruleSet { return ms.ruleSet.Load() }
 
 // policy returns the current policy of a destination.
-func (ms *master) policy(d message.Destination) *Policy { return &ms.rules().bind(d).Policy }
+func (ms *master) policy(d message.Destination) *policy.Policy { return &ms.rules().bind(d).Policy }
 
 // A boundPolicy is a policy with the ruleSet that it was computed from.
 type boundPolicy struct {
-	Policy
+	policy.Policy
 	from *ruleSet // nil: no reload changes the policy
 }
 
 func (rs *ruleSet) bind(d message.Destination) *boundPolicy {
-	if rs.uniform != nil && !broker.IsMigrationQueue(d) {
+	if rs.uniform != nil && !policy.IsMigrationQueue(d) {
 		return rs.uniform
 	}
 	p := &boundPolicy{rs.Policies.For(d), rs}
 	if d.Kind == message.Queue {
 		for _, e := range rs.inherited(d) {
-			p.limitTo(&e.Policy)
+			p.LimitTo(&e.Policy)
 		}
 	}
 	return p
@@ -361,7 +362,7 @@ func (rs *ruleSet) bind(d message.Destination) *boundPolicy {
 // destination that is created during a reload therefore cannot keep an old policy.
 type policyCache struct{ atomic.Pointer[boundPolicy] }
 
-func (c *policyCache) get(d *message.Destination) *Policy {
+func (c *policyCache) get(d *message.Destination) *policy.Policy {
 	p := c.Load()
 	if p.from != nil {
 		if current := p.from.master.rules(); current != p.from {
@@ -373,10 +374,10 @@ func (c *policyCache) get(d *message.Destination) *Policy {
 }
 
 // policy returns the current policy. Any goroutine may call it, and the result is read-only.
-func (b *mailbox) policy() *Policy { return b.policyCache.get(&b.dest) }
+func (b *mailbox) policy() *policy.Policy { return b.policyCache.get(&b.dest) }
 
 // policy returns the current policy. Any goroutine may call it, and the result is read-only.
-func (t *topic) policy() *Policy { return t.policyCache.get(&t.dest) }
+func (t *topic) policy() *policy.Policy { return t.policyCache.get(&t.dest) }
 
 // withPolicy gives a new mailbox the policy of d, and returns the mailbox.
 func (b *mailbox) withPolicy(ms *master, d message.Destination) *mailbox {
@@ -386,35 +387,9 @@ func (b *mailbox) withPolicy(ms *master, d message.Destination) *mailbox {
 	return b
 }
 
-// tracePlace returns the label of the mailbox, or nil if its messages are not traced.
-func (b *mailbox) tracePlace() *traceLabel {
-	if b.label == nil || b.policy().NoTrace {
-		return nil
-	}
-	return b.label
-}
-
-// tracePlace returns the label of the topic, or nil if its messages are not traced.
-func (t *topic) tracePlace() *traceLabel {
-	if t.label == nil || t.policy().NoTrace {
-		return nil
-	}
-	return t.label
-}
-
-// any reports whether the policy of an entry satisfies f.
-func (ps *Policies) any(f func(*Policy) bool) bool {
-	for i := range ps.Entries {
-		if f(&ps.Entries[i].Policy) {
-			return true
-		}
-	}
-	return ps.Default != nil && f(&ps.Default.Policy)
-}
-
 // ReloadDrops describes the pending messages that would be dropped if next replaced the policies in
 // effect, one line for each mailbox. The sends of prepared XA branches count as pending.
-func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
+func (b *Broker) ReloadDrops(next policy.Set) ([]string, error) {
 	ms := b.current()
 	if ms == nil {
 		return nil, broker.NotServing()
@@ -441,7 +416,7 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 }
 
 // StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
-func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) {
+func StoredDrops(queues []store.QueueInfo, old, next policy.Set) (lines []string) {
 	for _, q := range queues {
 		if s := q.Subscription; s != nil && (*s == retainedSubscription || isHandoverQueue(&q)) {
 			continue
@@ -455,20 +430,20 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 
 // appendDrops adds a line if next drops more of v than policy, which is the policy of box under old. It also
 // adds one if next can destroy an excess that old has held back, such as for a full dead letter queue.
-func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies) []string {
-	dropped := func(p *Policy) volume {
-		if p.Overflow != OverflowDropOldest || v.messages == 0 {
+func appendDrops(lines []string, box *mailbox, v volume, settings *policy.Policy, old, next *policy.Set) []string {
+	dropped := func(p *policy.Policy) volume {
+		if p.Overflow != policy.OverflowDropOldest || v.messages == 0 {
 			return volume{}
 		}
 		return v.over(p)
 	}
-	before, after := dropped(policy), dropped(new(next.For(box.dest)))
+	before, after := dropped(settings), dropped(new(next.For(box.dest)))
 	if after == (volume{}) {
 		return lines
 	}
-	fate := next.overflowFate(box)
+	fate := overflowFate(next, box)
 	if after.messages <= before.messages && after.bytes <= before.bytes {
-		if was := old.overflowFate(box); fate == was || fate == overflowKept || was == overflowDestroyed {
+		if was := overflowFate(old, box); fate == was || fate == overflowKept || was == overflowDestroyed {
 			return lines
 		}
 	}
@@ -503,23 +478,23 @@ func (b *Broker) HoldsDeadLetters() bool {
 
 // HasFull reports whether one of the queues may lack the space for a message of another, or has an
 // excess that it could not drop yet.
-func (ps *Policies) HasFull(queues []store.QueueInfo) bool {
+func HasFull(ps *policy.Set, queues []store.QueueInfo) bool {
 	waiting := volume{messages: 1}
 	for i := range queues {
 		waiting.bytes = max(waiting.bytes, int64(queues[i].Bytes)) // no message is larger than its backlog
 	}
 	return slices.ContainsFunc(queues, func(q store.QueueInfo) bool {
 		p, v := ps.For(storedDestination(&q)), volume{int64(q.Depth), int64(q.Bytes)}
-		if p.Overflow != OverflowDropOldest {
+		if p.Overflow != policy.OverflowDropOldest {
 			v = v.plus(waiting)
 		}
 		return !v.fits(&p)
 	})
 }
 
-// DiscardsAs reports whether other has the same dead letter strategies and dropOldest limits, and accepts
+// DiscardsAs reports whether other has the dead letter strategies and dropOldest limits of ps, and accepts
 // messages as large. It compares the queues and the patterns of both.
-func (ps *Policies) DiscardsAs(other *Policies, queues []store.QueueInfo) bool {
+func DiscardsAs(ps, other *policy.Set, queues []store.QueueInfo) bool {
 	all := []message.Destination{{Kind: message.Queue}, {Kind: message.Topic}} // for the default entries
 	for _, e := range slices.Concat(ps.Entries, other.Entries) {
 		all = append(all, message.Destination{Kind: cmp.Or(e.Kind, message.Queue), Name: e.Pattern})
@@ -529,9 +504,9 @@ func (ps *Policies) DiscardsAs(other *Policies, queues []store.QueueInfo) bool {
 	}
 	return !slices.ContainsFunc(all, func(d message.Destination) bool {
 		was, will := ps.For(d), other.For(d)
-		sameLimit := was.dropsOldest() && was.QueueMessages == will.QueueMessages && was.QueueBytes == will.QueueBytes
+		sameLimit := was.DropsOldest() && was.QueueMessages == will.QueueMessages && was.QueueBytes == will.QueueBytes
 		smaller := will.QueueBytes > 0 && (was.QueueBytes <= 0 || will.QueueBytes < was.QueueBytes)
-		return was.DeadLetter != will.DeadLetter || will.dropsOldest() && !sameLimit || smaller
+		return was.DeadLetter != will.DeadLetter || will.DropsOldest() && !sameLimit || smaller
 	})
 }
 
@@ -542,11 +517,6 @@ func storedDestination(q *store.QueueInfo) message.Destination {
 	return message.Destination{Kind: message.Queue, Name: q.Name}
 }
 
-// dropsOldest reports whether a full queue drops messages.
-func (p *Policy) dropsOldest() bool {
-	return p.Overflow == OverflowDropOldest && (p.QueueMessages > 0 || p.QueueBytes > 0)
-}
-
 // The best and the worst result of overflowFate.
 const (
 	overflowKept      = "dead-lettered"
@@ -554,27 +524,21 @@ const (
 )
 
 // overflowFate describes the worst that can happen to the messages that OverflowDropOldest drops from box.
-func (ps *Policies) overflowFate(box *mailbox) string {
+func overflowFate(ps *policy.Set, box *mailbox) string {
 	d, p := box.dest, ps.For(box.dest)
-	if p.destroysOverflow(d) || p.DeadLetter.Kind == DeadLetterIndividual && d.Kind == message.Queue && ps.isDLQ(d.Name) {
+	if p.DestroysOverflow(d) || p.DeadLetter.Kind == policy.DeadLetterIndividual && d.Kind == message.Queue && ps.IsDLQ(d.Name) {
 		return overflowDestroyed
 	}
-	fate, to := overflowKept, p.DeadLetter.destinationFor(box, d.Name)
+	fate, to := overflowKept, box.deadLetterDestination(&p.DeadLetter, d.Name)
 	if to.Kind.IsTopic() {
 		fate += fmt.Sprintf(" to %s, and destroyed unless a subscription keeps them", to)
-	} else if new(ps.For(to)).dropsOldest() {
+	} else if new(ps.For(to)).DropsOldest() {
 		fate += fmt.Sprintf(" to %s, whose own limit can destroy as many messages", to)
 	}
 	if box.stats.volatile.Load() > 0 && !p.DeadLetter.ProcessNonPersistent {
 		fate += "; non-persistent messages would be destroyed"
 	}
 	return fate
-}
-
-// destroysOverflow reports whether the messages that OverflowDropOldest drops from d have no dead letter queue.
-func (p *Policy) destroysOverflow(d message.Destination) bool {
-	dl := &p.DeadLetter
-	return dl.Kind == DeadLetterDiscard || !dl.ProcessFailed || dl.uses(message.Destination{Kind: message.Queue, Name: d.Name})
 }
 
 // droppable returns the part of an excess that OverflowDropOldest may drop now. Only the shard calls it.
@@ -602,7 +566,7 @@ func (b *mailbox) binsOverflow(e *queue.Entry, m *message.Message) bool {
 // preserveStartExcess adds an oversized arrival to the start excess. It is dropped before the older messages, and
 // would otherwise use up their share of the bin. Only the shard calls it.
 func (b *mailbox) preserveStartExcess(e *queue.Entry, m *message.Message) {
-	if start := &b.startExcess; (start.messages > 0 || start.bytes > 0) && b.policy().oversized(e) {
+	if start := &b.startExcess; (start.messages > 0 || start.bytes > 0) && oversized(b.policy(), e) {
 		*start = start.plus(pendingVolume(e, m))
 	}
 }
@@ -620,7 +584,7 @@ func storedVolume(e *queue.Entry, m *message.Message) volume {
 }
 
 // subscriberDrops describes the messages that a lower pending message limit would discard.
-func (s *shard) subscriberDrops(next *Policies) (lines []string) {
+func (s *shard) subscriberDrops(next *policy.Set) (lines []string) {
 	for box := range s.boxes {
 		if !box.isTopicSubscriber() {
 			continue

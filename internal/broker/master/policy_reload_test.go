@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -26,18 +27,18 @@ func (r *rig) reload(rules Rules) {
 }
 
 // defaultEntry returns rules with one policy for all destinations.
-func defaultEntry(change func(*Policy)) Rules {
-	return Rules{Policies: Policies{Default: &Entry{Policy: policyWith(change)}}}
+func defaultEntry(change func(*policy.Policy)) Rules {
+	return Rules{Policies: policy.Set{Default: &policy.Entry{Policy: policyWith(change)}}}
 }
 
 func TestReloadQueueLimit(t *testing.T) {
 	r, q := newRig(t, func(c *Config) { c.Limits.SendTimeout = time.Hour }), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 3)
-	r.reload(defaultEntry(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 2, false }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.ProducerFlowControl = 2, false }))
 	wantKind(t, a.trySend(persistent(q, "refused"), nil), broker.KindResourceLimit)
 
-	r.reload(defaultEntry(func(p *Policy) { p.QueueMessages = 2 }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.QueueMessages = 2 }))
 	sent := make(chan error, 1)
 	go func() { sent <- a.trySend(persistent(q, "4"), nil) }()
 	r.until("the sender is blocked", func() bool { return len(r.b.Blocked()) == 1 })
@@ -54,7 +55,7 @@ func TestReloadDropOldest(t *testing.T) {
 	r, q := newRig(t, nil), queueNamed("q")
 	r.connect("").sends(q, 1, 5)
 	r.failover()
-	r.reload(Rules{Policies: Policies{Entries: []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 2, OverflowDropOldest })}}}})
+	r.reload(Rules{Policies: policy.Set{Entries: []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 2, policy.OverflowDropOldest })}}}})
 	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n == 3 })
 	a := r.connect("")
 	a.subscribe(broker.Spec{Destination: q})
@@ -67,7 +68,7 @@ func TestReloadRedeliveryAndDeadLetters(t *testing.T) {
 	a.sends(q, 1, 1)
 	s := a.subscribe(broker.Spec{Destination: q})
 	a.expect("1")
-	r.reload(defaultEntry(func(p *Policy) { p.MaxRedeliveries, p.DeadLetter.Queue = 0, "dead" }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.MaxRedeliveries, p.DeadLetter.Queue = 0, "dead" }))
 	s.end(queue.Failed)
 	r.untilDepth("dead", func(n uint64) bool { return n == 1 })
 	isDLQ := func() bool { d, _ := r.b.Destination(queueNamed("dead")); return d.DeadLetters }
@@ -87,12 +88,12 @@ func TestReloadRanksExistingConsumers(t *testing.T) {
 	first.sends(q, 1, 2)
 	urgent.expect("1", "2")
 
-	r.reload(defaultEntry(func(p *Policy) { p.AllExclusive, p.UseConsumerPriority = true, false }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.AllExclusive, p.UseConsumerPriority = true, false }))
 	first.sends(q, 3, 4)
 	first.expect("3", "4")
 	urgent.nothing(r)
 
-	r.reload(defaultEntry(func(p *Policy) { p.UseConsumerPriority = false }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.UseConsumerPriority = false }))
 	first.sends(q, 5, 6)
 	r.quiet()
 	if a, b := len(first.got), len(urgent.got); a != 1 || b != 1 {
@@ -105,7 +106,7 @@ func TestReloadDispatchGate(t *testing.T) {
 	a := r.connect("")
 	a.subscribe(broker.Spec{Destination: queueNamed("served")})
 	r.quiet()
-	r.reload(defaultEntry(func(p *Policy) { p.ConsumersBeforeDispatch = 2 }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.ConsumersBeforeDispatch = 2 }))
 	a.sends(queueNamed("served"), 1, 1)
 	a.expect("1")
 	a.subscribe(broker.Spec{Destination: queueNamed("new")})
@@ -117,12 +118,12 @@ func TestReloadDispatchGate(t *testing.T) {
 
 func TestReloadExpiryPeriod(t *testing.T) {
 	var c clock
-	r := newRig(t, withRecovery(&c, func(p *Policy) { p.ExpirePeriod = 0 }))
+	r := newRig(t, withRecovery(&c, func(p *policy.Policy) { p.ExpirePeriod = 0 }))
 	m := persistent(queueNamed("q"), "1")
 	m.Expiration = c.now().Add(time.Minute).UnixMilli()
 	r.connect("").send(m, nil)
 	r.quiet()
-	r.reload(defaultEntry(func(p *Policy) { p.ExpirePeriod = time.Millisecond }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.ExpirePeriod = time.Millisecond }))
 	r.quiet()
 	c.advance(time.Hour)
 	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n == 1 })
@@ -132,7 +133,7 @@ func TestReloadRecoveryPolicy(t *testing.T) {
 	r, topic := newRig(t, nil), topicNamed("t")
 	a := r.connect("")
 	keep := func(n int64) Rules {
-		return defaultEntry(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, n })
+		return defaultEntry(func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverCount, n })
 	}
 	recovered := func(want ...string) {
 		t.Helper()
@@ -159,7 +160,7 @@ func TestReloadStartsSlowConsumerChecks(t *testing.T) {
 	slow := r.connect("")
 	slow.subscribe(broker.Spec{Destination: q, Prefetch: 1})
 	r.connect("").sends(q, 1, 2)
-	r.reload(defaultEntry(func(p *Policy) { p.Slow = Slow{Abort: true, MaxCount: 1} }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.Slow = policy.Slow{Abort: true, MaxCount: 1} }))
 	wantKind(t, await(t, slow.closed), broker.KindResourceLimit)
 }
 
@@ -168,9 +169,9 @@ func TestReloadCountsExistingDestinations(t *testing.T) {
 	a := r.connect("")
 	a.sends(queueNamed("a"), 1, 1)
 	a.sends(queueNamed("b"), 1, 1)
-	r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 2 }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.MaxDestinations = 2 }))
 	wantKind(t, a.trySend(persistent(queueNamed("c"), "1"), nil), broker.KindResourceLimit)
-	r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 3 }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.MaxDestinations = 3 }))
 	a.sends(queueNamed("c"), 1, 1)
 }
 
@@ -181,7 +182,7 @@ func TestReloadStartsTheInactivityTimeout(t *testing.T) {
 	master := r.b.current()
 	box := master.registry.boxes()[0]
 	c.advance(time.Hour)
-	r.reload(defaultEntry(func(p *Policy) { p.GCInactive = true }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.GCInactive = true }))
 	if master.inactive(box) {
 		t.Error("the queue is inactive right after the reload")
 	}
@@ -195,7 +196,7 @@ func TestReloadRefusesToSwitchPriorities(t *testing.T) {
 	r, q := newRig(t, nil), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 1)
-	rules := defaultEntry(func(p *Policy) { p.Prioritized, p.QueueMessages, p.ProducerFlowControl = true, 1, false })
+	rules := defaultEntry(func(p *policy.Policy) { p.Prioritized, p.QueueMessages, p.ProducerFlowControl = true, 1, false })
 	for _, try := range []func(Rules) error{r.b.CheckReload, r.b.Reload} {
 		var e *PriorityError
 		if err := try(rules); !errors.As(err, &e) || e.First != q || e.Count != 1 {
@@ -204,7 +205,7 @@ func TestReloadRefusesToSwitchPriorities(t *testing.T) {
 	}
 	a.sends(q, 2, 2)
 
-	r.reload(Rules{Policies: Policies{Entries: []Entry{{Pattern: "new", Policy: policyWith(func(p *Policy) { p.Prioritized = true })}}}})
+	r.reload(Rules{Policies: policy.Set{Entries: []policy.Entry{{Pattern: "new", Policy: policyWith(func(p *policy.Policy) { p.Prioritized = true })}}}})
 	for _, priority := range []uint8{1, 9} {
 		m := persistent(queueNamed("new"), fmt.Sprint(priority))
 		m.Priority = priority
@@ -223,9 +224,9 @@ func TestReloadKeepsTheBacklogOfVirtualDestinations(t *testing.T) {
 		a.sends(topic, n, n)
 	}
 	send(1)
-	r.reload(Rules{Destinations: []message.Destination{consumer}, Virtual: Virtual{
-		Topics:     []VirtualTopic{{Name: "V.>", Prefix: "C.*."}},
-		Composites: []Composite{{Destination: in, ForwardOnly: true, Forward: []Forward{{Destination: out}}}},
+	r.reload(Rules{Destinations: []message.Destination{consumer}, Virtual: policy.Virtual{
+		Topics:     []policy.VirtualTopic{{Name: "V.>", Prefix: "C.*."}},
+		Composites: []policy.Composite{{Destination: in, ForwardOnly: true, Forward: []policy.Forward{{Destination: out}}}},
 	}})
 	send(2)
 	r.reload(Rules{})
@@ -241,9 +242,9 @@ func TestReloadKeepsTheBacklogOfVirtualDestinations(t *testing.T) {
 func TestReloadCachesTheSelectorsOfExistingConsumers(t *testing.T) {
 	r, q := newRig(t, func(c *Config) { c.SelectorCache.Enabled = true }), queueNamed("Consumer.a.VirtualTopic.t")
 	s := r.connect("").subscribe(broker.Spec{Destination: q, Selector: "n = 1"})
-	aware := DefaultVirtualTopic()
+	aware := policy.DefaultVirtualTopic()
 	aware.SelectorAware = true
-	r.reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{aware}}})
+	r.reload(Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{aware}}})
 	if err := wait(t, s.Close); err != nil {
 		t.Fatal(err)
 	}
@@ -259,9 +260,9 @@ func TestReloadAnnouncesVirtualDemand(t *testing.T) {
 	w.subscribe(broker.Spec{Destination: topicNamed(broker.AdvisoryPrefix + virtualSubject + ".>")})
 	r.quiet()
 	forward := func(names ...string) Rules {
-		v := Virtual{ConsumerDemand: true}
+		v := policy.Virtual{ConsumerDemand: true}
 		for _, name := range names {
-			v.Composites = append(v.Composites, Composite{Destination: topicNamed(name), Forward: []Forward{{Destination: queueNamed("out")}}})
+			v.Composites = append(v.Composites, policy.Composite{Destination: topicNamed(name), Forward: []policy.Forward{{Destination: queueNamed("out")}}})
 		}
 		return Rules{Virtual: v}
 	}
@@ -297,9 +298,9 @@ func TestReloadWhileSending(t *testing.T) {
 	defer close(next)
 	reloads.Go(func() {
 		for i := range next {
-			rules := defaultEntry(func(p *Policy) { p.WindowMessages, p.AllExclusive, p.NoTrace = 1+i%7, i%2 == 0, i%3 == 0 })
+			rules := defaultEntry(func(p *policy.Policy) { p.WindowMessages, p.AllExclusive, p.NoTrace = 1+i%7, i%2 == 0, i%3 == 0 })
 			if i%2 == 0 {
-				rules.Virtual.Composites = []Composite{{Destination: in, ForwardOnly: true, Forward: []Forward{{Destination: out}}}}
+				rules.Virtual.Composites = []policy.Composite{{Destination: in, ForwardOnly: true, Forward: []policy.Forward{{Destination: out}}}}
 			}
 			if err := r.b.Reload(rules); err != nil {
 				t.Error(err)
@@ -327,7 +328,7 @@ func TestReloadPendingLimit(t *testing.T) {
 	a.subscribe(broker.Spec{Destination: topic, Prefetch: 1})
 	a.sends(topic, 1, 5)
 	r.quiet()
-	r.reload(defaultEntry(func(p *Policy) { p.PendingLimit = 1 }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.PendingLimit = 1 }))
 	r.quiet()
 	ack(t, a.expect("1")[0], false)
 	a.expect("5")
@@ -346,7 +347,7 @@ func TestReloadExclusiveKeepsTheOrderOfGroups(t *testing.T) {
 	second.subscribe(broker.Spec{Destination: q, Priority: 5})
 	send("1")
 	held := second.expect("1")[0]
-	r.reload(defaultEntry(func(p *Policy) { p.AllExclusive, p.UseConsumerPriority = true, false }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.AllExclusive, p.UseConsumerPriority = true, false }))
 	send("2")
 	first.nothing(r)
 	ack(t, held, false)
@@ -358,7 +359,7 @@ func TestReloadExclusiveKeepsTheOrderOfGroups(t *testing.T) {
 func TestReloadCreatesConsumerQueuesBeforeItRoutes(t *testing.T) {
 	topic, before, after := topicNamed("VirtualTopic.t"), queueNamed("before"), queueNamed("Consumer.a.VirtualTopic.t")
 	r := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: topic, ForwardOnly: true, Forward: []Forward{{Destination: before}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: topic, ForwardOnly: true, Forward: []policy.Forward{{Destination: before}}}}
 	})
 	a := r.connect("")
 	a.sends(topic, 1, 1)
@@ -386,19 +387,19 @@ func TestReloadEndsFlowControlForBlockedSenders(t *testing.T) {
 	r, q := newRig(t, func(c *Config) { c.Limits.SendTimeout = time.Hour }), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 1)
-	r.reload(defaultEntry(func(p *Policy) { p.QueueMessages = 1 }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.QueueMessages = 1 }))
 	sent := make(chan error, 1)
 	go func() { sent <- a.trySend(persistent(q, "2"), nil) }()
 	r.until("the sender is blocked", func() bool { return len(r.b.Blocked()) == 1 })
-	r.reload(defaultEntry(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false }))
+	r.reload(defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false }))
 	wantKind(t, await(t, sent), broker.KindResourceLimit)
 }
 
 // The manual switches prioritizedMessages with a reload of the slaves and a planned transfer.
 func TestTransferToAMasterWithoutPriorities(t *testing.T) {
-	r, q := newRig(t, func(c *Config) { c.Policies = defaultEntry(func(p *Policy) { p.Prioritized = true }).Policies }), queueNamed("q")
+	r, q := newRig(t, func(c *Config) { c.Policies = defaultEntry(func(p *policy.Policy) { p.Prioritized = true }).Policies }), queueNamed("q")
 	r.connect("").sendVolatile(q, "1", "2")
-	r.cfg.Policies = Policies{}
+	r.cfg.Policies = policy.Set{}
 	r.transfer()
 	a := r.connect("")
 	a.sendVolatile(q, "3")
@@ -421,7 +422,7 @@ func TestReloadDuringSubscribeCreatesNoForbiddenQueue(t *testing.T) {
 		resume := st.stall() // the creation of t.first
 		go func() { opened <- a.trySubscribe(broker.Spec{Destination: queueNamed("t.first,t.a.V.>")}) }()
 		synctest.Wait()
-		wantKind(t, r.b.Reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{{Name: "V.>", Prefix: "t.*."}}}}), broker.KindInUse)
+		wantKind(t, r.b.Reload(Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{{Name: "V.>", Prefix: "t.*."}}}}), broker.KindInUse)
 		resume()
 		r.must(await(t, opened))
 		if r.b.current().registry.queues["t.a.V.>"] != nil {
@@ -433,11 +434,11 @@ func TestReloadDuringSubscribeCreatesNoForbiddenQueue(t *testing.T) {
 func TestReloadWaitsForTheSelectorsOfConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var st stallingStore
-		r, v := newRig(t, st.wrap), DefaultVirtualTopic()
+		r, v := newRig(t, st.wrap), policy.DefaultVirtualTopic()
 		v.SelectorAware = true
 		r.connect("").subscribe(broker.Spec{Destination: queueNamed(cachedQueue), Selector: "region = 'eu'"})
 		resume, reloaded := st.stall(), make(chan error, 1)
-		go func() { reloaded <- r.b.Reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{v}}}) }()
+		go func() { reloaded <- r.b.Reload(Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{v}}}) }()
 		if synctest.Wait(); len(reloaded) > 0 {
 			t.Error("Reload returned before the selector was in the log")
 		}
@@ -449,7 +450,7 @@ func TestReloadWaitsForTheSelectorsOfConsumers(t *testing.T) {
 func TestReloadDuringSubscribeWaitsForTheSelector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var st stallingStore
-		r, v := newRig(t, st.wrap), DefaultVirtualTopic()
+		r, v := newRig(t, st.wrap), policy.DefaultVirtualTopic()
 		v.SelectorAware = true
 		a, opened := r.connect(""), make(chan error, 1)
 		r.visit(cachedQueue, "")
@@ -458,7 +459,7 @@ func TestReloadDuringSubscribeWaitsForTheSelector(t *testing.T) {
 			opened <- a.trySubscribe(broker.Spec{Destination: queueNamed("first," + cachedQueue), Selector: "region = 'eu'"})
 		}()
 		synctest.Wait()
-		r.reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{v}}})
+		r.reload(Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{v}}})
 		logged := st.stall()
 		if created(); len(opened) > 0 {
 			t.Error("Subscribe returned before the selector was in the log")
@@ -495,7 +496,7 @@ func TestReloadForwardsARetriedDeadLetterWithItsBody(t *testing.T) {
 func TestReloadRetriesADeclaredDestination(t *testing.T) {
 	r := newRig(t, nil)
 	declare := func(limit int) {
-		rules := defaultEntry(func(p *Policy) { p.MaxDestinations = limit })
+		rules := defaultEntry(func(p *policy.Policy) { p.MaxDestinations = limit })
 		rules.Destinations = []message.Destination{queueNamed("a"), queueNamed("b")}
 		r.reload(rules)
 	}
@@ -551,8 +552,8 @@ func (r *rig) startReload(rules Rules) {
 	synctest.Wait()
 }
 
-func forwardOnly(from, to message.Destination) Virtual {
-	return Virtual{Composites: []Composite{{Destination: from, ForwardOnly: true, Forward: []Forward{{Destination: to}}}}}
+func forwardOnly(from, to message.Destination) policy.Virtual {
+	return policy.Virtual{Composites: []policy.Composite{{Destination: from, ForwardOnly: true, Forward: []policy.Forward{{Destination: to}}}}}
 }
 
 func TestReloadCreatesConsumerQueuesBeforeDeadLetters(t *testing.T) {
@@ -563,8 +564,8 @@ func TestReloadCreatesConsumerQueuesBeforeDeadLetters(t *testing.T) {
 		a.sends(q, 1, 1)
 		a.subscribe(broker.Spec{Destination: q})
 		d := a.expect("1")[0]
-		rules := defaultEntry(func(p *Policy) {
-			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "VirtualTopic."
+		rules := defaultEntry(func(p *policy.Policy) {
+			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, true, "VirtualTopic."
 		})
 		rules.Destinations = []message.Destination{consumer}
 		resume := st.stall()
@@ -617,7 +618,7 @@ func TestReloadCreatesForwardTargetsBeforeItRefuses(t *testing.T) {
 
 func TestReloadKeepsTheBacklogOfAWildcardQueue(t *testing.T) {
 	r, q := newRig(t, nil), queueNamed("C.a.V.>")
-	r.reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{{Name: "V.>", Prefix: "C.*."}}}})
+	r.reload(Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{{Name: "V.>", Prefix: "C.*."}}}})
 	a := r.connect("")
 	r.must(wait(t, a.subscribe(broker.Spec{Destination: q}).Close))
 	a.sends(topicNamed("V.t"), 1, 1)
@@ -650,27 +651,27 @@ func TestReloadWithUncommittedAndScheduledMessages(t *testing.T) {
 
 // A full dead letter queue holds back expired and rejected messages in queues that have no limit themselves.
 func TestChangesThatCanDiscardHeldDeadLetters(t *testing.T) {
-	policies := func(limit int64, overflow Overflow, source func(*Policy)) *Policies {
-		return &Policies{Entries: []Entry{
+	policies := func(limit int64, overflow policy.Overflow, source func(*policy.Policy)) *policy.Set {
+		return &policy.Set{Entries: []policy.Entry{
 			{Kind: message.Queue, Pattern: "q", Policy: policyWith(source)},
-			{Kind: message.Queue, Pattern: "ActiveMQ.>", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = limit, overflow })},
+			{Kind: message.Queue, Pattern: "ActiveMQ.>", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = limit, overflow })},
 		}}
 	}
-	same := func(*Policy) {}
-	full := policies(1, OverflowReject, same)
+	same := func(*policy.Policy) {}
+	full := policies(1, policy.OverflowReject, same)
 	for name, c := range map[string]struct {
-		next *Policies
+		next *policy.Set
 		safe bool
 	}{
 		"unchanged":       {full, true},
-		"higher limit":    {policies(9, OverflowReject, same), true},
-		"no limit":        {policies(0, OverflowDropOldest, same), true},
-		"dropOldest":      {policies(1, OverflowDropOldest, same), false},
-		"discard":         {policies(1, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), false},
-		"byte limit":      {policies(1, OverflowReject, func(p *Policy) { p.QueueBytes = 2000 }), false},
-		"discard expired": {policies(1, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), false},
+		"higher limit":    {policies(9, policy.OverflowReject, same), true},
+		"no limit":        {policies(0, policy.OverflowDropOldest, same), true},
+		"dropOldest":      {policies(1, policy.OverflowDropOldest, same), false},
+		"discard":         {policies(1, policy.OverflowReject, func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard }), false},
+		"byte limit":      {policies(1, policy.OverflowReject, func(p *policy.Policy) { p.QueueBytes = 2000 }), false},
+		"discard expired": {policies(1, policy.OverflowReject, func(p *policy.Policy) { p.DeadLetter.ProcessExpired = false }), false},
 	} {
-		if got := full.DiscardsAs(c.next, nil); got != c.safe {
+		if got := DiscardsAs(full, c.next, nil); got != c.safe {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
@@ -679,7 +680,7 @@ func TestChangesThatCanDiscardHeldDeadLetters(t *testing.T) {
 		r.must(r.b.Reload(Rules{Policies: *full}))
 		want := func(when string, isFull, holds bool) {
 			t.Helper()
-			if synctest.Wait(); full.HasFull(r.st.Queues()) != isFull || r.b.HoldsDeadLetters() != holds {
+			if synctest.Wait(); HasFull(full, r.st.Queues()) != isFull || r.b.HoldsDeadLetters() != holds {
 				t.Errorf("%s: want full %t, and held %t", when, isFull, holds)
 			}
 		}
@@ -698,15 +699,15 @@ func TestChangesThatCanDiscardHeldDeadLetters(t *testing.T) {
 
 // A slave knows only the sizes of the stored queues.
 func TestStoredSizesShowWaitingDeadLetters(t *testing.T) {
-	ps := Policies{Entries: []Entry{
-		{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 5, OverflowDropOldest })},
-		{Kind: message.Queue, Pattern: sharedDLQ.Name, Policy: policyWith(func(p *Policy) { p.QueueBytes = 10_000 })},
+	ps := policy.Set{Entries: []policy.Entry{
+		{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 5, policy.OverflowDropOldest })},
+		{Kind: message.Queue, Pattern: sharedDLQ.Name, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 10_000 })},
 	}}
 	for v, want := range map[volume]bool{{5, 500}: false, {6, 600}: true, {1, 7000}: true} {
 		var q, dlq store.QueueInfo
 		q.Name, q.Depth, q.Bytes = "q", uint64(v.messages), uint64(v.bytes)
 		dlq.Name, dlq.Depth, dlq.Bytes = sharedDLQ.Name, 1, 4000
-		if got := ps.HasFull([]store.QueueInfo{q, dlq}); got != want {
+		if got := HasFull(&ps, []store.QueueInfo{q, dlq}); got != want {
 			t.Errorf("with the backlog %+v: got %t", v, got)
 		}
 	}

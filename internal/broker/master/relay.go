@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -394,7 +395,7 @@ func (c *localConn) submitTagged(o *op, t requestTag) {
 func (ms *master) storesNonPersistent() bool {
 	ps := &ms.rules().Policies
 	return ms.cfg.Force == AlwaysPersistent || ps.Default != nil && ps.Default.Interceptor.ForcePersistent ||
-		slices.ContainsFunc(ps.Entries, func(e Entry) bool { return e.Interceptor.ForcePersistent })
+		slices.ContainsFunc(ps.Entries, func(e policy.Entry) bool { return e.Interceptor.ForcePersistent })
 }
 
 // Temporary queues and non-durable subscriptions keep even persistent messages only in memory. The

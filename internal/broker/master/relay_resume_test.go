@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/edge"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -19,7 +20,7 @@ type edgeRig struct {
 	edge *edge.Edge
 }
 
-func newEdgeRig(t *testing.T, virtual Virtual) edgeRig {
+func newEdgeRig(t *testing.T, virtual policy.Virtual) edgeRig {
 	r := edgeRig{newRig(t, func(c *Config) { c.MasterID, c.Virtual = 1, virtual }), edge.New(Config{}.Host(), "a")}
 	r.st.SetObserver(func(o store.Observation) {
 		if o.TermRecord {
@@ -61,7 +62,7 @@ func (r edgeRig) resume() error {
 
 func TestUnreadableClaimClosesOnlyItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newEdgeRig(t, Virtual{})
+		r := newEdgeRig(t, policy.Virtual{})
 		holder, other := r.connectToEdge(), r.connectToEdge()
 		for name, c := range map[string]*client{"damaged": holder, "intact": other} {
 			c.send(persistent(queueNamed(name), name), nil)
@@ -92,9 +93,9 @@ func TestUnreadableClaimClosesOnlyItsConnection(t *testing.T) {
 func TestResumeWaitsBrieflyForUnreadableNotes(t *testing.T) {
 	for failures, want := range map[int64]error{1: nil, 1000: errNotesUnreadable} {
 		synctest.Test(t, func(t *testing.T) {
-			aware := DefaultVirtualTopic()
+			aware := policy.DefaultVirtualTopic()
 			aware.SelectorAware = true // each consumer then needs the notes
-			r := newEdgeRig(t, Virtual{Topics: []VirtualTopic{aware}})
+			r := newEdgeRig(t, policy.Virtual{Topics: []policy.VirtualTopic{aware}})
 			r.connectToEdge().subscribe(broker.Spec{Destination: queueNamed("q")})
 			r.failNotes(failures)
 			if err := r.resume(); !errors.Is(err, want) || broker.EndsConnection(err) {
@@ -106,12 +107,12 @@ func TestResumeWaitsBrieflyForUnreadableNotes(t *testing.T) {
 
 func TestClaimOnAQueueThatIsNoLongerReadClosesItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newEdgeRig(t, Virtual{})
+		r := newEdgeRig(t, policy.Virtual{})
 		holder := r.connectToEdge()
 		holder.send(persistent(queueNamed("Consumer.A.O.z"), "held"), nil)
 		holder.subscribe(broker.Spec{Destination: queueNamed("Consumer.A.O.>")})
 		holder.expect("held")
-		r.cfg.Virtual.Topics = []VirtualTopic{{Name: "O.>", Prefix: "Consumer.*."}}
+		r.cfg.Virtual.Topics = []policy.VirtualTopic{{Name: "O.>", Prefix: "Consumer.*."}}
 		if err := r.resume(); err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
@@ -74,8 +75,8 @@ func (b *router) postpones(l leg) bool {
 // listMirrors creates the mirrors of a new queue, as ActiveMQ does. A send reports any failure.
 func (ms *master) listMirrors(queue message.Destination) {
 	rules := ms.rules()
-	for _, m := range rules.Virtual.mirrors() {
-		if d := m.topic(queue); !hasWildcard(queue.Name) && rules.applyTo(queue) && broker.CheckName("create", d) == nil {
+	for _, m := range rules.Virtual.Mirrors() {
+		if d := m.Topic(queue); !hasWildcard(queue.Name) && rules.applyTo(queue) && broker.CheckName("create", d) == nil {
 			_, _ = ms.topic("create", d)
 		}
 	}
@@ -267,7 +268,7 @@ type planner struct {
 	legs     []leg
 	passed   []leg                        // see route.passed
 	listed   map[message.Destination]bool // the names in the producer's list
-	virtual  []*VirtualTopic              // the virtual topics that were applied
+	virtual  []*policy.VirtualTopic       // the virtual topics that were applied
 	path     []message.Destination        // the chain from the first destination to the current one
 	done     map[message.Destination]bool // destinations whose rules were applied; true if without a condition
 	revisits int
@@ -342,8 +343,8 @@ func (p *planner) visit(l leg) error {
 // matches, or if one of them keeps it. apply restricts l to those messages.
 func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 	v := &p.rules.Virtual
-	for _, m := range v.mirrors() {
-		if !m.covers(l.to) || m.Stage != stage || l.collectsMirrors() {
+	for _, m := range v.Mirrors() {
+		if !m.Covers(l.to) || m.Stage != stage || l.collectsMirrors() {
 			continue
 		}
 		topic, ok := p.rules.mirrorOf(&m, l)
@@ -362,7 +363,7 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 	var kept []condition
 	for i := range p.rules.composites {
 		c := &p.rules.composites[i]
-		if c.Stage != stage || !c.covers(l.to) || l.matched != "" && !reaches(c.Destination.Name, l.matched) {
+		if c.Stage != stage || !c.Covers(l.to) || l.matched != "" && !reaches(c.Destination.Name, l.matched) {
 			continue
 		}
 		filters := make([]condition, len(c.Forward))
@@ -381,7 +382,7 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 		}
 	}
 	for i := range v.Topics {
-		if t := &v.Topics[i]; t.Stage == stage && t.covers(l.to) {
+		if t := &v.Topics[i]; t.Stage == stage && t.Covers(l.to) {
 			p.copyToQueues(t, *l)
 			kept = append(kept, nil)
 		}
@@ -397,8 +398,8 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 }
 
 // copyToQueues follows a virtual topic to its consumer queues.
-func (p *planner) copyToQueues(v *VirtualTopic, topic leg) {
-	ms, queues := p.rules.master, v.queuesOf(topic.to.Name)
+func (p *planner) copyToQueues(v *policy.VirtualTopic, topic leg) {
+	ms, queues := p.rules.master, v.QueuesOf(topic.to.Name)
 	p.virtual = append(p.virtual, v)
 	if v.Local {
 		topic.condition = both(topic.condition, local)
@@ -410,7 +411,7 @@ func (p *planner) copyToQueues(v *VirtualTopic, topic leg) {
 		if message.IsReservedTopic(topic.to.Name) && session.IsQueue(box.dest.Name) && !strings.HasPrefix(session.TopicOf(box.dest.Name), "$") {
 			continue // [MQTT-4.7.2-1]; a queued message no longer shows reliably which topic has led to it
 		}
-		if ms.confines(topic.to.Name) && !v.feeds(box.dest.Name) {
+		if ms.confines(topic.to.Name) && !v.Feeds(box.dest.Name) {
 			continue
 		}
 		if topic.mirrored && hasWildcard(box.dest.Name) && topic.served != "" && reaches(topic.served, box.dest.Name) {
@@ -440,7 +441,7 @@ func (p *planner) copyToQueues(v *VirtualTopic, topic leg) {
 }
 
 // planRoute returns a route that has legs, but no targets yet.
-func (ms *master) planRoute(op string, d message.Destination) (*route, []*VirtualTopic, error) {
+func (ms *master) planRoute(op string, d message.Destination) (*route, []*policy.VirtualTopic, error) {
 	// The generation is read first, so that a change during the build invalidates the route.
 	rt := &route{generation: ms.registry.generation.Load(), rules: ms.rules()}
 	p := planner{rules: rt.rules, op: op}
@@ -492,7 +493,7 @@ func (ms *master) copyIn(d message.Destination, m *message.Message) *message.Mes
 func (ms *master) addressed(d message.Destination, m *message.Message, client bool) (_ *message.Message, asSent bool) {
 	sent, v := m.Destination, &ms.rules().Virtual
 	if sent == d || len(v.Composites) == 0 && v.Mirror == nil && !sent.Composite() && m.Original.IsZero() &&
-		!slices.ContainsFunc(v.Topics, func(t VirtualTopic) bool { return !t.Original }) {
+		!slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return !t.Original }) {
 		return m, false
 	}
 	rt, err := ms.plannedRoute(sent)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -54,8 +55,8 @@ func TestForwardedCopyMeetsQueueLimit(t *testing.T) {
 	consumer := queueNamed("Consumer.A.VirtualTopic.T")
 	r := newRig(t, func(c *Config) {
 		c.Destinations = []message.Destination{consumer}
-		c.Virtual.Composites = []Composite{{Destination: consumer, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("q")}}}}
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false })}
+		c.Virtual.Composites = []policy.Composite{{Destination: consumer, ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("q")}}}}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false })}
 	})
 	a := r.connect("")
 	a.sends(topicNamed("VirtualTopic.T"), 1, 1)
@@ -65,7 +66,7 @@ func TestForwardedCopyMeetsQueueLimit(t *testing.T) {
 // A salvage knows where a message was sent, but not the topic through which it reached a wildcard subscription.
 func TestImportOfAForwardedCopy(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), Forward: []Forward{{Destination: topicNamed("t.a")}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), Forward: []policy.Forward{{Destination: topicNamed("t.a")}}}}
 	})
 	a := r.connect("a")
 	sub := a.subscribe(broker.Spec{Destination: topicNamed("t.>"), DurableName: "s"})
@@ -78,7 +79,7 @@ func TestImportOfAForwardedCopy(t *testing.T) {
 
 // A consumer queue that the producer's list names reports the list, and not its virtual topic.
 func TestListedConsumerQueueReportsTheList(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.Virtual.Mirror = &Mirror{Prefix: "M."} })
+	r := newRig(t, func(c *Config) { c.Virtual.Mirror = &policy.Mirror{Prefix: "M."} })
 	a, list := r.connect(""), topicNamed("VirtualTopic.T,queue://Consumer.A.VirtualTopic.T")
 	a.sends(list, 1, 1)
 	a.subscribe(broker.Spec{Destination: queueNamed("Consumer.A.VirtualTopic.T")})
@@ -88,7 +89,7 @@ func TestListedConsumerQueueReportsTheList(t *testing.T) {
 }
 
 func TestWildcardSendDoesNotBypassMirrors(t *testing.T) {
-	mirror := func(c *Config) { c.Virtual.Mirror = &Mirror{Postfix: ".audit"} }
+	mirror := func(c *Config) { c.Virtual.Mirror = &policy.Mirror{Postfix: ".audit"} }
 	a := newRig(t, mirror).connect("")
 	a.subscribe(broker.Spec{Destination: topicNamed("t.a.audit")})
 	for _, to := range []string{"t.*", "q,t.>"} {
@@ -105,7 +106,7 @@ func TestWildcardSendDoesNotBypassMirrors(t *testing.T) {
 func TestMirrorOfWildcardConsumerQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const prefix = "VirtualTopic.Mirror."
-		r := newRig(t, func(c *Config) { c.Virtual.Mirror = &Mirror{Prefix: prefix} })
+		r := newRig(t, func(c *Config) { c.Virtual.Mirror = &policy.Mirror{Prefix: prefix} })
 		a, audit, sibling := r.connect(""), r.connect(""), r.connect("")
 		a.subscribe(broker.Spec{Destination: queueNamed("Consumer.A.VirtualTopic.>")})
 		a.subscribe(broker.Spec{Destination: queueNamed("Consumer.B.VirtualTopic.>")})
@@ -127,7 +128,7 @@ func TestMirrorOfWildcardConsumerQueue(t *testing.T) {
 func TestRuleOfConsumerQueueIgnoresOtherTopics(t *testing.T) {
 	all := queueNamed("Consumer.A.VirtualTopic.>")
 	r := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{{Destination: queueNamed("Consumer.A.VirtualTopic.Public"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("public")}}}}
+		c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("Consumer.A.VirtualTopic.Public"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("public")}}}}
 	})
 	a := r.connect("")
 	a.subscribe(broker.Spec{Destination: all})
@@ -148,8 +149,8 @@ func TestDeadLetterQueueOfWildcardQueueStaysApart(t *testing.T) {
 	} {
 		t.Run(c.dead, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, withPolicy(func(p *Policy) {
-					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.QueueSuffix = DeadLetterIndividual, "", ".DLQ"
+				r := newRig(t, withPolicy(func(p *policy.Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.QueueSuffix = policy.DeadLetterIndividual, "", ".DLQ"
 				}))
 				a := r.connect("")
 				a.subscribe(broker.Spec{Destination: queueNamed(c.from)})
@@ -166,9 +167,11 @@ func TestDeadLetterQueueOfWildcardQueueStaysApart(t *testing.T) {
 }
 
 func TestWildcardSendDoesNotBypassPolicies(t *testing.T) {
-	e := Entry{Kind: message.Queue, Pattern: "orders.eu.>", Interceptor: Interceptor{ForcePersistent: true},
-		Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.ProducerFlowControl = 1, OverflowDropOldest, false })}
-	r := newRig(t, func(c *Config) { c.Policies.Entries = []Entry{e} })
+	e := policy.Entry{Kind: message.Queue, Pattern: "orders.eu.>", Interceptor: policy.Interceptor{ForcePersistent: true},
+		Policy: policyWith(func(p *policy.Policy) {
+			p.QueueMessages, p.Overflow, p.ProducerFlowControl = 1, policy.OverflowDropOldest, false
+		})}
+	r := newRig(t, func(c *Config) { c.Policies.Entries = []policy.Entry{e} })
 	a, m := r.connect(""), persistent(queueNamed("orders.*"), "1")
 	m.Persistent = false
 	if err := a.trySend(m, nil); err != nil {
@@ -183,7 +186,7 @@ func TestWildcardSendDoesNotBypassPolicies(t *testing.T) {
 }
 
 func TestRefusedWildcardCannotBeScheduled(t *testing.T) {
-	a := newRig(t, func(c *Config) { c.Virtual.Mirror = &Mirror{Postfix: "-audit"} }).connect("")
+	a := newRig(t, func(c *Config) { c.Virtual.Mirror = &policy.Mirror{Postfix: "-audit"} }).connect("")
 	wantKind(t, a.trySend(persistent(queueNamed("orders.*"), "0").With(propDelay, int64(60000)), nil), broker.KindInvalidDestination)
 }
 
@@ -205,10 +208,10 @@ func TestDeadLettersOfWildcardQueueReachNoSibling(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, func(c *Config) {
 					withPermissions(c)
-					withPolicy(func(p *Policy) {
-						p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicForQueues = DeadLetterIndividual, "t.dead.", sibling.Kind.IsTopic()
+					withPolicy(func(p *policy.Policy) {
+						p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, "t.dead.", sibling.Kind.IsTopic()
 					})(c)
-					c.Virtual.Composites = []Composite{{Destination: queueNamed(sibling.Name), Forward: []Forward{{Destination: topicNamed(sibling.Name)}}}}
+					c.Virtual.Composites = []policy.Composite{{Destination: queueNamed(sibling.Name), Forward: []policy.Forward{{Destination: topicNamed(sibling.Name)}}}}
 				})
 				root, user := r.login("root"), r.login("rwa")
 				user.subscribe(broker.Spec{Destination: topicNamed(sibling.Name)})
@@ -224,7 +227,7 @@ func TestDeadLettersOfWildcardQueueReachNoSibling(t *testing.T) {
 }
 
 func TestAdvisoryCountsWhatItKeeps(t *testing.T) {
-	a := newRig(t, withPolicy(func(p *Policy) { p.Advise.Delivery = true })).connect("")
+	a := newRig(t, withPolicy(func(p *policy.Policy) { p.Advise.Delivery = true })).connect("")
 	a.subscribe(broker.Spec{Destination: topicNamed("ActiveMQ.Advisory.MessageDelivered.>")})
 	if err := a.trySend(persistent(queueNamed("q"), "body").With("large", make([]byte, 10000)), nil); err != nil {
 		t.Fatal(err)
@@ -236,13 +239,13 @@ func TestAdvisoryCountsWhatItKeeps(t *testing.T) {
 
 // withFilter forwards the selected messages of t.in to the queue t.out.
 func withFilter(c *Config, selector string) {
-	c.Virtual.Composites = []Composite{{Destination: queueNamed("t.in"), ForwardOnly: true, Forward: []Forward{{queueNamed("t.all"), ""}, {queueNamed("t.out"), selector}}}}
+	c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.in"), ForwardOnly: true, Forward: []policy.Forward{{queueNamed("t.all"), ""}, {queueNamed("t.out"), selector}}}}
 }
 
 func TestFilterOfMissingTargetSeesForcedPersistence(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withFilter(c, "JMSDeliveryMode = 'PERSISTENT'")
-		c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}
+		c.Policies.Default = &policy.Entry{Policy: policy.Default(), Interceptor: policy.Interceptor{ForcePersistent: true}}
 	})
 	r.connect("").send(volatileMessage(queueNamed("t.in"), "1"), nil)
 	r.wantBodies("t.out", "1")
@@ -289,7 +292,7 @@ func TestScheduledSendCreatesNoForbiddenTarget(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withPermissions(c)
 			withFilter(c, "scheduledJobId IS NOT NULL AND JMSDeliveryMode = 'PERSISTENT'")
-			c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}
+			c.Policies.Default = &policy.Entry{Policy: policy.Default(), Interceptor: policy.Interceptor{ForcePersistent: true}}
 		})
 		r.login("root").send(persistent(queueNamed("t.in"), "1"), nil)
 		r.login("w").send(volatileMessage(queueNamed("t.in"), "2").With(propDelay, int64(1000)), nil)
@@ -304,7 +307,7 @@ func TestScheduledSendCreatesNoForbiddenTarget(t *testing.T) {
 func TestDeadLettersCreateOnlySelectedTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{
+			c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{
 				{queueNamed("all"), ""}, {queueNamed("two"), "n = '2'"}, {queueNamed("four"), "n = '4'"}, {queueNamed("none"), "n = '9'"},
 			}}}
 		})
@@ -337,7 +340,7 @@ func TestLaterSubscriberRecoversWildcardSends(t *testing.T) {
 		"t.a.x,t.a.y": {"t.a.*"}, "t.a.x,t.*.y": {"t.a.*"}, "t.*.y,t.a.x": {"t.a.*"},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
+			r := newRig(t, withPolicy(func(p *policy.Policy) { p.Recovery = policy.RecoverCount }))
 			for _, to := range []string{"t.a.*", "t.a.old"} {
 				r.connect("").send(persistent(topicNamed(to), to), nil)
 			}
@@ -429,7 +432,7 @@ func TestConsumerCountOfManyTopics(t *testing.T) {
 func TestWildcardSendDuringSubscribeArrivesOnce(t *testing.T) {
 	for _, last := range []string{"t.b.x", "t.b.*"} {
 		simulate(t, last, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
+			r := newRig(t, withPolicy(func(p *policy.Policy) { p.Recovery = policy.RecoverCount }))
 			a, late := r.connect(""), r.connect("")
 			synctest.Wait()
 			resume := r.log.pause()

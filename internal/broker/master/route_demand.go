@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
@@ -266,7 +267,7 @@ func (rs *ruleSet) directSources(of message.Destination, takes func(target messa
 	}
 	for _, v := range rs.Virtual.Topics {
 		add(message.Destination{Kind: message.Topic, Name: v.Name}, func(d message.Destination) bool {
-			return d.Kind == message.Queue && (v.feeds(d.Name) || wildcard.Overlap(d.Name, v.Prefix+v.Name+v.Postfix))
+			return d.Kind == message.Queue && (v.Feeds(d.Name) || wildcard.Overlap(d.Name, v.Prefix+v.Name+v.Postfix))
 		})
 	}
 	for _, c := range rs.Virtual.Composites {
@@ -393,7 +394,7 @@ func (b *Broker) IsExclusiveQueue(name string) bool {
 	}
 	all := &ms.rules().Policies
 	return all.For(message.Destination{Kind: message.Queue, Name: name}).AllExclusive ||
-		wildcard.IsPattern(name) && slices.ContainsFunc(all.Entries, func(e Entry) bool {
+		wildcard.IsPattern(name) && slices.ContainsFunc(all.Entries, func(e policy.Entry) bool {
 			return e.Policy.AllExclusive && e.Kind != message.Topic && wildcard.Overlap(e.Pattern, name)
 		})
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -67,7 +68,7 @@ func TestOnlyAMigrationOvertakesOtherConsumers(t *testing.T) {
 			simulate(t, user+", "+name, func(t *testing.T) {
 				r := newRig(t, func(c *Config) {
 					withPermissions(c)
-					withPolicy(func(p *Policy) { p.ConsumersBeforeDispatch = awaited })(c)
+					withPolicy(func(p *policy.Policy) { p.ConsumersBeforeDispatch = awaited })(c)
 					p := c.Access().Permissions
 					p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "Quorate.Migration.>", Write: []string{"root"}})
 				})
@@ -89,8 +90,8 @@ func TestOnlyAMigrationOvertakesOtherConsumers(t *testing.T) {
 
 func TestOverlappingPatternCreatesVirtualDemand(t *testing.T) {
 	var rules ruleSet
-	rules.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
-	rules.Virtual.Composites = []Composite{{Destination: topicNamed("in"), Forward: []Forward{{Destination: queueNamed("out.*")}}}}
+	rules.Virtual.Topics = []policy.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
+	rules.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), Forward: []policy.Forward{{Destination: queueNamed("out.*")}}}}
 	for pattern, want := range map[string]int{"*.A.>": 2, "*.A.VirtualTopic.x": 1, "*.A": 1, "*.A.other.>": 0} {
 		if got := rules.directSources(queueNamed(pattern), func(message.Destination) bool { return true }); len(got) != want {
 			t.Errorf("a consumer of %s has the sources %v, want %d", pattern, got, want)

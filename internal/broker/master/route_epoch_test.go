@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 )
 
@@ -17,9 +18,9 @@ func TestPublishingDuringBackfill(t *testing.T) {
 	for _, source := range []string{"backlog", "transaction", "branch", "job", "retained", "buffer"} {
 		for entry := range 3 {
 			simulate(t, fmt.Sprint(source, " ", entry), func(t *testing.T) {
-				r := newRig(t, withPolicy(func(p *Policy) {
+				r := newRig(t, withPolicy(func(p *policy.Policy) {
 					if source == "buffer" {
-						p.Recovery = RecoverCount
+						p.Recovery = policy.RecoverCount
 					}
 				}))
 				a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
@@ -76,8 +77,8 @@ func TestPublishingDuringBackfill(t *testing.T) {
 func TestDeadLettersDuringBackfill(t *testing.T) {
 	for entry := range 3 {
 		simulate(t, fmt.Sprint(entry), func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) {
-				p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicForQueues = DeadLetterIndividual, "dead.", true
+			r := newRig(t, withPolicy(func(p *policy.Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, "dead.", true
 			}))
 			a, b, topic := r.connect("a"), r.connect("b"), topicNamed("dead.q")
 			b.subscribe(broker.Spec{Destination: topic, DurableName: "old"}).Close(nil)
@@ -210,8 +211,8 @@ func TestBackfillPassesBlockedSend(t *testing.T) {
 func TestHoldPassesSendWithoutReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			withPolicy(func(p *Policy) { p.QueueMessages = 1 })(c)
-			c.Virtual.Composites = []Composite{{Destination: topicNamed("t"), Forward: []Forward{{Destination: queueNamed("q")}}}}
+			withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })(c)
+			c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("t"), Forward: []policy.Forward{{Destination: queueNamed("q")}}}}
 		})
 		reg, sent := &r.b.current().registry, make(chan error)
 		released, release := context.WithCancel(t.Context())

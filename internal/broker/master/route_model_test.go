@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
@@ -21,10 +23,10 @@ func TestRoutesModel(t *testing.T) {
 		queues: map[string][]routed{}, durables: map[string]*modelDurable{},
 	}
 	m.r = newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{
-			{Destination: queueNamed("both"), Forward: []Forward{{queueNamed("a"), ""}, {topicNamed("t.1"), ""}}, ForwardOnly: true},
-			{Destination: queueNamed("odd"), Forward: []Forward{{queueNamed("b"), "odd"}}, ForwardOnly: true, Unmatched: true},
-			{Destination: topicNamed("t.2"), Forward: []Forward{{queueNamed("a"), "odd"}}},
+		c.Virtual.Composites = []policy.Composite{
+			{Destination: queueNamed("both"), Forward: []policy.Forward{{queueNamed("a"), ""}, {topicNamed("t.1"), ""}}, ForwardOnly: true},
+			{Destination: queueNamed("odd"), Forward: []policy.Forward{{queueNamed("b"), "odd"}}, ForwardOnly: true, Unmatched: true},
+			{Destination: topicNamed("t.2"), Forward: []policy.Forward{{queueNamed("a"), "odd"}}},
 		}
 	})
 	m.begin()
@@ -192,7 +194,7 @@ func (m *routeModel) targets(s modelSend, seen map[string]bool) (all []string) {
 				further("a")
 			}
 			for client, d := range m.durables {
-				if Match(d.topic, name) {
+				if wildcard.Match(d.topic, name) {
 					add("durable " + client)
 				}
 			}

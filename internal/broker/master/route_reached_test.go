@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-func forwardingTopic(from, to string) Virtual {
-	return Virtual{Composites: []Composite{{Destination: topicNamed(from), ForwardOnly: true, Forward: []Forward{{topicNamed(to), ""}}}}}
+func forwardingTopic(from, to string) policy.Virtual {
+	return policy.Virtual{Composites: []policy.Composite{{Destination: topicNamed(from), ForwardOnly: true, Forward: []policy.Forward{{topicNamed(to), ""}}}}}
 }
 
 // expectAt checks the next delivery, which must have no visible record.
@@ -27,14 +28,14 @@ func (o *client) expectAt(t *testing.T, d message.Destination) {
 
 func TestBacklogKeepsItsTopics(t *testing.T) {
 	for change, c := range map[string]struct {
-		before, after Virtual
+		before, after policy.Virtual
 		sent, want    string
 	}{
 		"retarget": {forwardingTopic("in", "t.a"), forwardingTopic("in", "t.b"), "in", "t.a"},
 		"shrink":   {forwardingTopic("in", "t.a,t.b"), forwardingTopic("in", "t.b"), "in", "t.a,t.b"},
-		"add":      {Virtual{}, forwardingTopic("t.a", "t.b"), "t.a", "t.a"},
-		"list":     {Virtual{}, forwardingTopic("t.a", "t.b"), "t.a,t.c,u", "t.a,t.c"},
-		"remove":   {forwardingTopic("t.a", "t.b"), Virtual{}, "t.a", "t.b"},
+		"add":      {policy.Virtual{}, forwardingTopic("t.a", "t.b"), "t.a", "t.a"},
+		"list":     {policy.Virtual{}, forwardingTopic("t.a", "t.b"), "t.a,t.c,u", "t.a,t.c"},
+		"remove":   {forwardingTopic("t.a", "t.b"), policy.Virtual{}, "t.a", "t.b"},
 	} {
 		for _, name := range []string{"s", bridgePrefix + "s"} {
 			for _, way := range []string{"stored", "volatile", "failover", "scheduled", "recovered", "retried", "backfill"} {
@@ -148,9 +149,9 @@ func TestReplayKeepsItsTopics(t *testing.T) {
 	for _, retain := range []bool{false, true} {
 		for _, before := range []string{"t.a", "t.a,t.b"} {
 			simulate(t, fmt.Sprint(before, retain), func(t *testing.T) {
-				ps := Policies{Default: &Entry{Policy: DefaultPolicy()}}
+				ps := policy.Set{Default: &policy.Entry{Policy: policy.Default()}}
 				if !retain {
-					ps.Default.Policy.Recovery = RecoverLast
+					ps.Default.Policy.Recovery = policy.RecoverLast
 				}
 				r := newRig(t, func(c *Config) { c.Virtual, c.Policies = forwardingTopic("t.a", before), ps })
 				a := r.connect("a")
@@ -222,7 +223,7 @@ func TestListThatABridgeDeclinesIsDeadLettered(t *testing.T) {
 
 func TestBridgeReplaysAllForwardedTopics(t *testing.T) {
 	simulate(t, "buffer", func(t *testing.T) {
-		ps := Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.Recovery = RecoverLast })}}
+		ps := policy.Set{Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Recovery = policy.RecoverLast })}}
 		a := newRig(t, func(c *Config) { c.Virtual, c.Policies = forwardingTopic("in", "t.a,t.b"), ps }).connect("a")
 		a.send(persistent(topicNamed("in"), "1"), nil)
 		a.subscribe(broker.Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s", Retroactive: true})
@@ -235,9 +236,9 @@ func TestBridgeReplaysAllListedTopics(t *testing.T) {
 		for _, sent := range []string{"t.a,t.b", "x,t.a,t.b,queue://q", "x,in"} {
 			for _, subscribed := range []string{"t.>", "t.a,t.b"} {
 				simulate(t, fmt.Sprint(sent, retain, subscribed), func(t *testing.T) {
-					ps := Policies{Default: &Entry{Policy: DefaultPolicy()}}
+					ps := policy.Set{Default: &policy.Entry{Policy: policy.Default()}}
 					if !retain {
-						ps.Default.Policy.Recovery = RecoverLast
+						ps.Default.Policy.Recovery = policy.RecoverLast
 					}
 					a := newRig(t, func(c *Config) { c.Virtual, c.Policies = forwardingTopic("in", "t.a,t.b"), ps }).connect("a")
 					a.send(persistent(topicNamed(sent), "1").With(broker.PropRetain, retain), nil)

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -48,7 +49,7 @@ func TestRoutes(t *testing.T) {
 
 type routeScenario struct {
 	t       *testing.T
-	virtual Virtual
+	virtual policy.Virtual
 	r       *rig
 	clients map[string]*client
 	subs    map[string]broker.Subscription
@@ -99,10 +100,10 @@ func (s *routeScenario) run(out *strings.Builder, words []string) {
 	case "composite":
 		s.composite(plain)
 	case "virtual":
-		v := VirtualTopic{Name: plain[0], Prefix: opts["prefix"], Postfix: opts["postfix"], SelectorAware: slices.Contains(plain, "aware")}
+		v := policy.VirtualTopic{Name: plain[0], Prefix: opts["prefix"], Postfix: opts["postfix"], SelectorAware: slices.Contains(plain, "aware")}
 		s.virtual.Topics = append(s.virtual.Topics, v)
 	case "mirror":
-		s.virtual.Mirror = &Mirror{Prefix: opts["prefix"], Postfix: opts["postfix"]}
+		s.virtual.Mirror = &policy.Mirror{Prefix: opts["prefix"], Postfix: opts["postfix"]}
 	case "subscribe":
 		s.subscribe(out, plain, opts)
 	case "unsubscribe":
@@ -131,7 +132,7 @@ func (s *routeScenario) run(out *strings.Builder, words []string) {
 }
 
 func (s *routeScenario) composite(plain []string) {
-	c := Composite{Destination: s.dest(plain[0])}
+	c := policy.Composite{Destination: s.dest(plain[0])}
 	for _, w := range plain[1:] {
 		switch w {
 		case "only":
@@ -140,7 +141,7 @@ func (s *routeScenario) composite(plain []string) {
 			c.Unmatched = true
 		default:
 			name, sel, _ := strings.Cut(strings.TrimSuffix(w, "]"), "[")
-			c.Forward = append(c.Forward, Forward{s.dest(name), strings.ReplaceAll(sel, "_", " ")})
+			c.Forward = append(c.Forward, policy.Forward{s.dest(name), strings.ReplaceAll(sel, "_", " ")})
 		}
 	}
 	s.virtual.Composites = append(s.virtual.Composites, c)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -28,7 +29,7 @@ func TestStrandedMessagesAreReported(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			var log logBuffer
 			r, q := newRig(t, func(cfg *Config) {
-				withPolicy(func(p *Policy) { p.Replay, p.ReplayDelay = c.replay, 10*auditPeriod })(cfg)
+				withPolicy(func(p *policy.Policy) { p.Replay, p.ReplayDelay = c.replay, 10*auditPeriod })(cfg)
 				cfg.Logger = log.logger()
 			}), queueNamed("q")
 			for _, spec := range c.consumers {

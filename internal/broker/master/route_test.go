@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -41,12 +42,12 @@ func TestRoutesAreBounded(t *testing.T) {
 }
 
 // clique returns n composite queues that all forward to each other.
-func clique(n int, selector string) (all []Composite) {
+func clique(n int, selector string) (all []policy.Composite) {
 	for i := range n {
-		c := Composite{Destination: queueNamed(fmt.Sprint(i))}
+		c := policy.Composite{Destination: queueNamed(fmt.Sprint(i))}
 		for k := range n {
 			if k != i {
-				c.Forward = append(c.Forward, Forward{Destination: queueNamed(fmt.Sprint(k)), Selector: selector})
+				c.Forward = append(c.Forward, policy.Forward{Destination: queueNamed(fmt.Sprint(k)), Selector: selector})
 			}
 		}
 		all = append(all, c)
@@ -89,11 +90,11 @@ func TestWideRouteSharesTheCache(t *testing.T) {
 }
 
 func TestVirtualSourcesFollowChainsToTopics(t *testing.T) {
-	rule := func(from, to message.Destination) Composite {
-		return Composite{Destination: from, Forward: []Forward{{Destination: to}}}
+	rule := func(from, to message.Destination) policy.Composite {
+		return policy.Composite{Destination: from, Forward: []policy.Forward{{Destination: to}}}
 	}
 	ms := newRig(t, func(c *Config) {
-		c.Virtual.Composites = []Composite{
+		c.Virtual.Composites = []policy.Composite{
 			rule(topicNamed("self"), topicNamed("self,t")), rule(queueNamed("link"), topicNamed("t")), rule(queueNamed("waits"), queueNamed("link")),
 			rule(topicNamed("chain"), queueNamed("waits")), rule(topicNamed("other"), queueNamed("q")),
 		}

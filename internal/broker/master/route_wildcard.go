@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
@@ -27,11 +28,11 @@ func (all virtualTopics) standsForOthers(d message.Destination) bool {
 }
 
 // inherited returns the policy entries of the other names that d covers.
-func (rs *ruleSet) inherited(d message.Destination) (all []*Entry) {
+func (rs *ruleSet) inherited(d message.Destination) (all []*policy.Entry) {
 	if !rs.virtualTopics().standsForOthers(d) {
 		return nil
 	}
-	own := rs.Policies.entry(d)
+	own := rs.Policies.EntryFor(d)
 	for i := range rs.Policies.Entries {
 		if e := &rs.Policies.Entries[i]; e != own && (e.Kind == 0 || e.Kind == d.Kind) && reachesPart(e.Pattern, d.Name) {
 			all = append(all, e)
@@ -45,17 +46,6 @@ func reachesPart(patterns, name string) bool {
 	return reaches(patterns, name) && !wildcard.Includes(patterns, name)
 }
 
-// limitTo lowers the queue limits of p to those of other. The limit of another queue drops no message.
-func (p *Policy) limitTo(other *Policy) {
-	lower := func(own *int64, limit int64) {
-		if limit > 0 && (*own == 0 || limit < *own) {
-			*own, p.Overflow, p.ProducerFlowControl = limit, OverflowReject, other.ProducerFlowControl
-		}
-	}
-	lower(&p.QueueMessages, other.QueueMessages)
-	lower(&p.QueueBytes, other.QueueBytes)
-}
-
 // confines reports whether the wildcards of a name must not widen the names that the broker derives
 // from it. They do so in ActiveMQ, but nobody's permission is checked for a derived name.
 func (ms *master) confines(name string) bool { return ms.cfg.Access != nil && hasWildcard(name) }
@@ -64,7 +54,9 @@ func (ms *master) confines(name string) bool { return ms.cfg.Access != nil && ha
 // subscribers or rules of other destinations. Consumers of a queue are checked by mayReadMatch.
 func (ms *master) confined(d message.Destination) message.Destination {
 	v := &ms.rules().Virtual
-	diverts := func(c Composite) bool { return c.Destination.Kind == d.Kind && reachesPart(c.Destination.Name, d.Name) }
+	diverts := func(c policy.Composite) bool {
+		return c.Destination.Kind == d.Kind && reachesPart(c.Destination.Name, d.Name)
+	}
 	if ms.confines(d.Name) && (d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts)) {
 		d.Name = wildcard.Literal(d.Name)
 	}
@@ -73,27 +65,19 @@ func (ms *master) confined(d message.Destination) message.Destination {
 
 // mirrorOf returns the topic that covers the mirrors of the queues that l leads to. It reports
 // false if there is no such name: an affix would disable a wildcard, or ">" would disable the postfix.
-func (rs *ruleSet) mirrorOf(m *Mirror, l *leg) (_ message.Destination, ok bool) {
+func (rs *ruleSet) mirrorOf(m *policy.Mirror, l *leg) (_ message.Destination, ok bool) {
 	queue := l.to
 	if !rs.virtualTopics().standsForOthers(queue) {
 		if l.matched != "" {
 			queue.Name = wildcard.Intersect(queue.Name, l.matched)
 		}
 		queue.Name = wildcard.Literal(queue.Name)
-		return m.topic(queue), true
+		return m.Topic(queue), true
 	}
-	topic := m.topic(queue)
+	topic := m.Topic(queue)
 	narrower := wildcard.Literal(topic.Name) != m.Prefix+wildcard.Literal(queue.Name)+m.Postfix
 	wider := m.Postfix != "" && wildcard.Extent(topic.Name) != topic.Name
 	return topic, !narrower && !(wider && rs.master.confines(queue.Name))
-}
-
-// afterTail returns what follows the last ">" of a name, such as the suffix of a dead letter queue.
-func afterTail(name string) string {
-	if i := strings.LastIndexByte(name, '>'); (i == 0 || i > 0 && name[i-1] == '.') && strings.HasPrefix(name[i+1:], ".") {
-		return name[i+1:]
-	}
-	return ""
 }
 
 // overlappingSubscribers returns the non-durable subscribers of a topic whose name has wildcards,
@@ -138,13 +122,13 @@ func (s *subscription) sees(p, d message.Destination) bool {
 // matchesUnder is like sees, for the given virtual topics and without the permission check.
 func (s *subscription) matchesUnder(virtual virtualTopics, p, d message.Destination) bool {
 	switch {
-	case p.Kind != d.Kind || !reaches(p.Name, d.Name) || broker.IsMigrationQueue(d):
+	case p.Kind != d.Kind || !reaches(p.Name, d.Name) || policy.IsMigrationQueue(d):
 		return false
 	case d.Kind == message.Queue && !wildcard.Permits(s.spec.Queues, d.Name):
 		return false
-	case (broker.IsAdvisory(p) || broker.IsAdvisory(d)) && !Match(p.Name, d.Name):
+	case (broker.IsAdvisory(p) || broker.IsAdvisory(d)) && !wildcard.Match(p.Name, d.Name):
 		return false // the wildcards in the name of an advisory topic only describe its subject
-	case d.Kind == message.Queue && afterTail(d.Name) != "" && !Match(p.Name, d.Name):
+	case d.Kind == message.Queue && wildcard.AfterTail(d.Name) != "" && !wildcard.Match(p.Name, d.Name):
 		return false // the dead letters in A.>.DLQ must not return to the consumers of A.B
 	case p != d && hasWildcard(d.Name) && virtual.feed(d):
 		return false // the copies in the wildcard queue of a virtual topic belong to the consumers of that name
@@ -210,7 +194,7 @@ func (c *localConn) virtualTopics() virtualTopics {
 
 // feed reports whether d can be the consumer queue of a virtual topic.
 func (all virtualTopics) feed(d message.Destination) bool {
-	return d.Kind == message.Queue && slices.ContainsFunc(all, func(v VirtualTopic) bool { return v.feeds(d.Name) })
+	return d.Kind == message.Queue && slices.ContainsFunc(all, func(v policy.VirtualTopic) bool { return v.Feeds(d.Name) })
 }
 
 // createWildcardQueue creates the consumer queue for a pattern such as Consumer.*.VirtualTopic.A. A
@@ -274,7 +258,7 @@ func (s *subscription) unpinNames() {
 func (ms *master) checkConsumers(next virtualTopics) error {
 	const most = 10
 	old := ms.rules().virtualTopics()
-	if slices.EqualFunc(old, next, func(a, b VirtualTopic) bool {
+	if slices.EqualFunc(old, next, func(a, b policy.VirtualTopic) bool {
 		return a.Name == b.Name && a.Prefix == b.Prefix && a.Postfix == b.Postfix
 	}) {
 		return nil

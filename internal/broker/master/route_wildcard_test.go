@@ -7,11 +7,12 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
 func virtualTopicRules(name, prefix string) Rules {
-	return Rules{Virtual: Virtual{Topics: []VirtualTopic{{Name: name, Prefix: prefix}}}}
+	return Rules{Virtual: policy.Virtual{Topics: []policy.VirtualTopic{{Name: name, Prefix: prefix}}}}
 }
 
 func queuesRead(s *subscription) (names []string) {

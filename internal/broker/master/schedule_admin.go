@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/schedule"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -270,7 +271,7 @@ func (ms *master) jobOfMessage(op, id string, permitted func(*message.Message) e
 	}
 	var found store.JobID
 	var denied error
-	spellings, _ := idSpellings(id)
+	spellings, _ := trace.Spellings(id)
 	err := ms.eachJob(1, math.MaxInt64, func(page []store.Job) error {
 		for i := range page {
 			j := &page[i]

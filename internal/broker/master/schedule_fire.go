@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -324,7 +326,9 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 func (o *occurrence) routesLetter(letter *message.Message) bool {
 	ms, trial := o.s.master, outgoing{msg: letter, moved: true}
 	parts, _ := o.unroutable.Destination.Split() // the send has checked the list
-	if slices.ContainsFunc(ms.rules().Virtual.Composites, func(c Composite) bool { return c.covers(letter.Destination) && slices.ContainsFunc(parts, c.covers) }) {
+	if slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool {
+		return c.Covers(letter.Destination) && slices.ContainsFunc(parts, c.Covers)
+	}) {
 		return false
 	}
 	return ms.route(ms.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 && !noneKeeps(trial.boxes[:trial.stored], trial.msg)
@@ -357,7 +361,7 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		}
 		if o.retry = full.changed(); full.tooLarge() {
 			o.waits = forLargerDLQ
-		} else if full.policy.Overflow == OverflowDropOldest {
+		} else if full.policy.Overflow == policy.OverflowDropOldest {
 			o.retry = ms.usage.wait() // the end of a stall need not open the gate
 		}
 		return errJobWaits
@@ -430,7 +434,7 @@ func (o *occurrence) done(err error) {
 	o.s.complete(o.job)
 	if !broker.EndsConnection(err) {
 		if m := o.send.msg; m != nil {
-			o.s.master.notEnqueued(ReasonDestinationDeleted, m.Destination, nil, m, o.s.c)
+			o.s.master.notEnqueued(ledger.DestinationDeleted, m.Destination, nil, m, o.s.c)
 		}
 		o.s.master.cfg.Logger.Warn("A scheduled message was not delivered", "job", jobName(o.job.ID), "err", err)
 	}
@@ -446,7 +450,7 @@ func (o *occurrence) applied(_ *op, res store.Result) error {
 		o.s.arrived(store.JobPos{Due: o.fire.Next, ID: o.job.ID})
 	}
 	if m := o.unroutable; m != nil {
-		o.s.master.notEnqueued(ReasonUnroutable, m.Destination, nil, m, o.s.c)
+		o.s.master.notEnqueued(ledger.Unroutable, m.Destination, nil, m, o.s.c)
 		if o.send.msg != nil {
 			o.s.master.observe(Event{Kind: MessageDead, Destination: m.Destination, Message: m})
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -544,7 +545,7 @@ func TestRepeatingJobDoesNotOverfillTheDLQ(t *testing.T) {
 		const limit = 1 << 20
 		r := newRig(t, func(c *Config) {
 			c.Limits.Store = limit
-			c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 1, policy.OverflowDropOldest })}}
 		})
 		r.connect("").send(persistent(queueNamed("q"), "x").With(propPeriod, int64(100)).With(propRepeat, int64(-1)).With("p", strings.Repeat("x", 32<<10)), nil)
 		time.Sleep(15 * time.Second)
@@ -614,7 +615,7 @@ func TestRefusedJobHasThePersistenceOfItsRoute(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withPermissions(c)
 			c.Virtual.Composites[0].Forward[0].Destination = queueNamed("t.q")
-			c.Policies.Entries = []Entry{{Pattern: "t.q", Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "t.q", Policy: policy.Default(), Interceptor: policy.Interceptor{ForcePersistent: true}}}
 		})
 		r.must(r.login("root").c.Create(queueNamed("t.q")))
 		r.login("w").send(volatileMessage(queueNamed("in.there"), "1").With(propDelay, "60000"), nil)
@@ -647,9 +648,9 @@ func TestJobIsOlderThanThePathSeparator(t *testing.T) {
 func TestOversizedDeadLetterHoldsUpNoJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{
-				{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueBytes = 100 })},
-				{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages, p.QueueBytes = 1, 5000 })},
+			c.Policies.Entries = []policy.Entry{
+				{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 100 })},
+				{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.QueueBytes = 1, 5000 })},
 			}
 		})
 		c, fits := r.connect(""), strings.Repeat("y", 200)

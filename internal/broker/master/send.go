@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -206,10 +208,10 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	}
 	if p.Forwarded {
 		m = c.withOwners(m)
-	} else if c.migrates() && !broker.IsMigrationQueue(m.Destination) {
+	} else if c.migrates() && !policy.IsMigrationQueue(m.Destination) {
 		m = withJobOwner(m, "") // the job is gone, or has a new id
 	}
-	if c.master.rules().stamped && s.only == nil && !broker.IsMigrationQueue(m.Destination) {
+	if c.master.rules().stamped && s.only == nil && !policy.IsMigrationQueue(m.Destination) {
 		m = c.master.stamp(m, c)
 	}
 	if (s.only == nil || m.Destination.Kind == message.Topic) && c.master.retains(m) { // a fixed queue leads to no topic
@@ -570,18 +572,18 @@ func (c *localConn) duplicate(s *outgoing) {
 	if l == nil && len(s.boxes) > 0 {
 		l = &s.boxes[0].ledger
 	}
-	c.master.notEnqueued(ReasonDuplicate, s.msg.Destination, l, s.msg, c)
+	c.master.notEnqueued(ledger.Duplicate, s.msg.Destination, l, s.msg, c)
 }
 
 // countMissing counts a confirmed message without a target, and each target that was deleted
 // before the log applied the message.
 func (c *localConn) countMissing(s *outgoing, out *store.Outcome) {
 	if to := s.msg.Destination; len(s.boxes)+len(s.topics) == 0 {
-		c.master.notEnqueued(ReasonNoRoute, to, c.master.ledgerOf(to), s.msg, c)
+		c.master.notEnqueued(ledger.NoRoute, to, c.master.ledgerOf(to), s.msg, c)
 	}
 	for i, box := range s.boxes[:s.stored] {
 		if out != nil && (i >= len(out.Seqs) || out.Seqs[i] == 0) {
-			c.master.notEnqueued(ReasonDestinationDeleted, box.dest, box.topicLedger, s.msg, c)
+			c.master.notEnqueued(ledger.DestinationDeleted, box.dest, box.topicLedger, s.msg, c)
 		}
 	}
 }
@@ -648,7 +650,7 @@ func (s *shard) arriveOffline(m *message.Message, missing int, copies []storedCo
 		now := s.now()
 		for i, c := range copies {
 			box, p := c.box, c.box.policy()
-			if box.machine == nil && len(box.browsers) == 0 && !p.Advise.Delivery && p.Overflow != OverflowDropOldest {
+			if box.machine == nil && len(box.browsers) == 0 && !p.Advise.Delivery && p.Overflow != policy.OverflowDropOldest {
 				box.tail = max(box.tail, c.seq)
 				s.expireLater(box, m.Expiration, now)
 			} else {

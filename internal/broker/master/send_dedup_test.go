@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -113,7 +114,9 @@ func TestForwardedNonPersistentMessageArrivesOnce(t *testing.T) {
 
 // ActiveMQ forwards a copy for each overlapping subscription, and another for a later retroactive one.
 func TestForwardedTopicMessageReachesEachSubscriberOnce(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Audit = true })} })
+	r := newRig(t, func(c *Config) {
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Audit = true })}
+	})
 	topic := topicNamed("a.x")
 	bridge, exact, wide, late := r.connect(""), r.connect(""), r.connect(""), r.connect("")
 	copies, selecting := int32(0), r.connect("")
@@ -252,8 +255,8 @@ func TestOvertakenCopyIsFlagged(t *testing.T) {
 	}
 	simulate(t, "blocked by flow control", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
-			c.Virtual.Composites = []Composite{{Destination: topic, Forward: []Forward{{Destination: queueNamed("full")}}}}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}
+			c.Virtual.Composites = []policy.Composite{{Destination: topic, Forward: []policy.Forward{{Destination: queueNamed("full")}}}}
 		})
 		o, slow, fast := r.connect(""), r.connect(""), r.connect("")
 		o.subscribe(broker.Spec{Destination: topic})
@@ -408,7 +411,7 @@ func TestResendReachesReturnedSubscribers(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			topic, other, q := topicNamed("t"), topicNamed("other"), queueNamed("q")
 			r := newRig(t, func(c *Config) {
-				c.Virtual.Composites = []Composite{{Destination: topic, Forward: []Forward{{Destination: q}, {Destination: other}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: topic, Forward: []policy.Forward{{Destination: q}, {Destination: other}}}}
 			})
 			subscribe := func(name string, d message.Destination) *client {
 				o := r.connect(name)
@@ -488,8 +491,8 @@ func TestDroppedCopyPassesFullQueue(t *testing.T) {
 	simulate(t, "composite topic", func(t *testing.T) {
 		topic, full := topicNamed("t"), queueNamed("full")
 		r := newRig(t, func(c *Config) {
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
-			c.Virtual.Composites = []Composite{{Destination: topic, Forward: []Forward{{Destination: full}}}}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}
+			c.Virtual.Composites = []policy.Composite{{Destination: topic, Forward: []policy.Forward{{Destination: full}}}}
 		})
 		for _, path := range []string{"[a, b]", "[a, b, c]", "[a]"} {
 			confirmed := make(chan error, 1)
@@ -513,7 +516,7 @@ func TestDroppedCopyPassesFullQueue(t *testing.T) {
 func TestRefusalsOfABridgeAreBounded(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Limits.SendTimeout = -1
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}
 	})
 	o := r.connect("")
 	o.send(persistent(queueNamed("full"), "1"), nil)

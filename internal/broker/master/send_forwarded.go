@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
@@ -233,7 +234,9 @@ const routedHere, routedBefore = 0, 1
 func (ms *master) meetsOriginal(s *outgoing) bool {
 	m, keys := s.msg, &ms.commonKeys.routed
 	hasRule := func(d message.Destination) bool {
-		return slices.ContainsFunc(ms.rules().Virtual.Composites, func(c Composite) bool { return c.Destination.Kind == d.Kind && Match(c.Destination.Name, d.Name) })
+		return slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool {
+			return c.Destination.Kind == d.Kind && wildcard.Match(c.Destination.Name, d.Name)
+		})
 	}
 	original, copied := m.Destination.Kind == message.Topic && hasRule(m.Destination), m.Original != m.Destination && hasRule(m.Original)
 	if !original && !copied {
@@ -369,8 +372,8 @@ func (c *localConn) mayDiscardAt(d message.Destination) bool {
 func (c *localConn) mayDiscardCopies(d message.Destination) bool {
 	rt, virtual, err := c.master.planRoute("send", d)
 	return err == nil && !slices.ContainsFunc(rt.legs, func(l leg) bool { return !c.mayDiscardAt(l.to) }) &&
-		!slices.ContainsFunc(virtual, func(v *VirtualTopic) bool {
-			return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.queuesOf(v.Name)})
+		!slices.ContainsFunc(virtual, func(v *policy.VirtualTopic) bool {
+			return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.QueuesOf(v.Name)})
 		})
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -33,9 +34,9 @@ func (ms *master) stamp(m *message.Message, from *localConn) *message.Message {
 	case NeverPersistent:
 		c.Persistent = false
 	}
-	apply := func(s Stamp) {
+	apply := func(s policy.Stamp) {
 		if s.On && m.Timestamp > 0 && !dead && (s.Network || local(m, nil)) {
-			s.times(&c, ms.now())
+			stampTimes(&s, &c, ms.now())
 		}
 	}
 	apply(ms.cfg.Stamp)
@@ -48,8 +49,8 @@ func (ms *master) stamp(m *message.Message, from *localConn) *message.Message {
 	return &c
 }
 
-// times sets the timestamp to now, and moves the expiration accordingly.
-func (s *Stamp) times(m *message.Message, now int64) {
+// stampTimes sets the timestamp to now, and moves the expiration accordingly.
+func stampTimes(s *policy.Stamp, m *message.Message, now int64) {
 	life := s.ZeroTTL.Milliseconds()
 	if m.Expiration > 0 {
 		life = m.Expiration - m.Timestamp
@@ -71,18 +72,9 @@ func (s *Stamp) times(m *message.Message, now int64) {
 // must never expire, so the sum saturates.
 func addMillis(at, d int64) int64 { return at + min(d, math.MaxInt64-at) }
 
-// An Interceptor changes the messages for the destinations of an Entry, as ActiveMQ's
-// headerMessageInterceptorStrategy does. The zero value changes nothing.
-type Interceptor struct {
-	// ForcePersistent makes a message persistent if its route includes one of the destinations.
-	ForcePersistent bool
-	// Stamps apply, in order, to the messages that are sent directly to one of the destinations.
-	Stamps []Stamp
-}
-
 // interceptor returns the Interceptor of a destination.
-func (rs *ruleSet) interceptor(d message.Destination) (x Interceptor) {
-	if e := rs.Policies.entry(d); e != nil {
+func (rs *ruleSet) interceptor(d message.Destination) (x policy.Interceptor) {
+	if e := rs.Policies.EntryFor(d); e != nil {
 		x = e.Interceptor
 	}
 	for _, e := range rs.inherited(d) {
@@ -94,7 +86,7 @@ func (rs *ruleSet) interceptor(d message.Destination) (x Interceptor) {
 
 // stampsFor returns the Stamps for a message to d. The copies for a list share their times, so a list has only
 // the Stamps that all its parts have.
-func (rs *ruleSet) stampsFor(d message.Destination) []Stamp {
+func (rs *ruleSet) stampsFor(d message.Destination) []policy.Stamp {
 	if !d.Composite() {
 		return rs.interceptor(d).Stamps
 	}
@@ -102,15 +94,9 @@ func (rs *ruleSet) stampsFor(d message.Destination) []Stamp {
 	if err != nil {
 		return nil // the router reports the error
 	}
-	return slices.DeleteFunc(slices.Clone(rs.interceptor(parts[0]).Stamps), func(s Stamp) bool {
+	return slices.DeleteFunc(slices.Clone(rs.interceptor(parts[0]).Stamps), func(s policy.Stamp) bool {
 		return slices.ContainsFunc(parts[1:], func(part message.Destination) bool { return !slices.Contains(rs.interceptor(part).Stamps, s) })
 	})
-}
-
-// stamps reports whether any entry changes the times of messages.
-func (ps *Policies) stamps() bool {
-	return ps.Default != nil && len(ps.Default.Interceptor.Stamps) > 0 ||
-		slices.ContainsFunc(ps.Entries, func(e Entry) bool { return len(e.Interceptor.Stamps) > 0 })
 }
 
 // forcesPersistent reports whether messages for d become persistent.

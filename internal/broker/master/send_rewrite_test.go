@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -15,7 +16,7 @@ func TestInterceptorMakesMessagesPersistent(t *testing.T) {
 	const forced, other = "Consumer.A.VirtualTopic.t", "other"
 	r := newRig(t, func(c *Config) {
 		c.Destinations = []message.Destination{queueNamed(forced)}
-		c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "Consumer.>", Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}}
+		c.Policies.Entries = []policy.Entry{{Kind: message.Queue, Pattern: "Consumer.>", Policy: policy.Default(), Interceptor: policy.Interceptor{ForcePersistent: true}}}
 	})
 	c := r.connect("")
 	c.send(volatileMessage(queueNamed(forced), "direct"), nil)
@@ -34,9 +35,9 @@ func TestInterceptorMakesMessagesPersistent(t *testing.T) {
 
 func TestStampSavesMessagesFromASlowClock(t *testing.T) {
 	for name, change := range map[string]func(*Config){
-		"plug-in": func(c *Config) { c.Stamp = Stamp{On: true, Network: true} },
+		"plug-in": func(c *Config) { c.Stamp = policy.Stamp{On: true, Network: true} },
 		"policy": func(c *Config) {
-			c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{Stamps: []Stamp{{On: true, Network: true}}}}
+			c.Policies.Default = &policy.Entry{Policy: policy.Default(), Interceptor: policy.Interceptor{Stamps: []policy.Stamp{{On: true, Network: true}}}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,7 +56,7 @@ func TestStampSavesMessagesFromASlowClock(t *testing.T) {
 // Only the expiry that an MQTT sender has chosen destroys its message.
 func TestShortenedExpiryLeavesADeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Stamp = Stamp{On: true, MaxTTL: 2 * time.Second} })
+		r := newRig(t, func(c *Config) { c.Stamp = policy.Stamp{On: true, MaxTTL: 2 * time.Second} })
 		for name, life := range map[string]time.Duration{"short": time.Second, "long": time.Hour} {
 			m := persistent(queueNamed("q"), name)
 			m.Timestamp, m.Expiration = time.Now().UnixMilli(), time.Now().Add(life).UnixMilli()
@@ -68,7 +69,7 @@ func TestShortenedExpiryLeavesADeadLetter(t *testing.T) {
 
 func TestStampsApplyInOrder(t *testing.T) {
 	c := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{Stamps: []Stamp{
+		c.Policies.Default = &policy.Entry{Policy: policy.Default(), Interceptor: policy.Interceptor{Stamps: []policy.Stamp{
 			{On: true, ZeroTTL: 5 * time.Hour}, {On: true, ZeroTTL: time.Hour, MaxTTL: 3 * time.Hour},
 		}}}
 	}).connect("")
@@ -86,20 +87,20 @@ func TestStamp(t *testing.T) {
 	const now = 1_000_000
 	for _, c := range []struct {
 		name             string
-		stamp            Stamp
+		stamp            policy.Stamp
 		sent, expires    int64
 		wantSent, wantEx int64
 	}{
-		{"a time to live is kept", Stamp{}, 10, 110, now, now + 100},
-		{"a timestamp in the future", Stamp{}, 2_000_000, 2_000_100, now, now + 100},
-		{"no time to live", Stamp{}, 10, 0, now, 0},
-		{"ZeroTTL adds a time to live", Stamp{ZeroTTL: time.Second}, 10, 0, now, now + 1000},
-		{"MaxTTL limits ZeroTTL", Stamp{ZeroTTL: time.Minute, MaxTTL: time.Second}, 10, 0, now, now + 1000},
-		{"a ceiling", Stamp{MaxTTL: time.Second}, 10, 60_010, now, now + 1000},
-		{"below the ceiling", Stamp{MaxTTL: time.Hour}, 10, 60_010, now, now + 60_000},
-		{"future only: later", Stamp{FutureOnly: true}, 10, 110, now, now + 100},
-		{"future only: not earlier", Stamp{FutureOnly: true}, 2_000_000, 2_000_100, 2_000_000, 2_000_100},
-		{"no time at all", Stamp{ZeroTTL: time.Second}, 0, 0, 0, 0},
+		{"a time to live is kept", policy.Stamp{}, 10, 110, now, now + 100},
+		{"a timestamp in the future", policy.Stamp{}, 2_000_000, 2_000_100, now, now + 100},
+		{"no time to live", policy.Stamp{}, 10, 0, now, 0},
+		{"ZeroTTL adds a time to live", policy.Stamp{ZeroTTL: time.Second}, 10, 0, now, now + 1000},
+		{"MaxTTL limits ZeroTTL", policy.Stamp{ZeroTTL: time.Minute, MaxTTL: time.Second}, 10, 0, now, now + 1000},
+		{"a ceiling", policy.Stamp{MaxTTL: time.Second}, 10, 60_010, now, now + 1000},
+		{"below the ceiling", policy.Stamp{MaxTTL: time.Hour}, 10, 60_010, now, now + 60_000},
+		{"future only: later", policy.Stamp{FutureOnly: true}, 10, 110, now, now + 100},
+		{"future only: not earlier", policy.Stamp{FutureOnly: true}, 2_000_000, 2_000_100, 2_000_000, 2_000_100},
+		{"no time at all", policy.Stamp{ZeroTTL: time.Second}, 0, 0, 0, 0},
 	} {
 		ms := &master{cfg: &Config{Now: func() time.Time { return time.UnixMilli(now) }, Stamp: c.stamp}}
 		ms.cfg.Stamp.On = true

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -26,10 +28,10 @@ type fullBridge struct {
 	sub store.Subscription
 }
 
-func newFullBridge(t *testing.T, overflow Overflow, scope string) fullBridge {
+func newFullBridge(t *testing.T, overflow policy.Overflow, scope string) fullBridge {
 	r := newRig(t, func(c *Config) {
 		c.Limits.SendTimeout = time.Minute
-		c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 3, overflow })}}
+		c.Policies.Entries = []policy.Entry{{Kind: message.Topic, Pattern: "t", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow = 3, overflow })}}
 	})
 	f := fullBridge{r, subscriptionForEast(scope)}
 	r.must(r.b.CreateDurable(t.Context(), f.sub))
@@ -83,7 +85,7 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 		"consumer of another name": {consumers: []broker.ConnInfo{bridgeToWest}, from: bridgeToWest, path: "[west]"},
 		"bridge without cluster":   {consumers: []broker.ConnInfo{bridgeToEast, {Via: "[east]"}}, from: bridgeToWest, path: "[west]"},
 	} {
-		for _, overflow := range []Overflow{DefaultPolicy().Overflow, OverflowDropOldest} {
+		for _, overflow := range []policy.Overflow{policy.Default().Overflow, policy.OverflowDropOldest} {
 			for _, stored := range []bool{true, false} {
 				simulate(t, fmt.Sprint(name, " ", overflow, " persistent ", stored), func(t *testing.T) {
 					f := newFullBridge(t, overflow, c.scope)
@@ -95,7 +97,7 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 					m.Persistent = stored
 					refused := f.connectAs(c.from).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: c.from.Via != ""}, m, nil, f.must) != nil
 					synctest.Wait()
-					if displaced := f.b.Totals().Count(ReasonQueueFull) > 0; (refused || displaced) == c.skipped {
+					if displaced := f.b.Totals().Count(ledger.QueueFull) > 0; (refused || displaced) == c.skipped {
 						t.Errorf("the message is refused: %v, or has displaced another: %v", refused, displaced)
 					}
 					if n := f.pending(); n != 3 {
@@ -137,7 +139,7 @@ func TestNamesakeOfAnOfflineBridgeIsReported(t *testing.T) {
 // The messages in flight exceed the limit many times.
 func TestSkippedBurstLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFullBridge(t, OverflowDropOldest, "")
+		f := newFullBridge(t, policy.OverflowDropOldest, "")
 		east, sent := f.connectAs(bridgeToEast), uint64(0)
 		send := func() {
 			sent++
@@ -192,7 +194,7 @@ func TestUnlimitedSubscriptionKeepsTheMessagesOfAnOutage(t *testing.T) {
 
 func TestBridgeReleasesTheSendsThatItWouldSkip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, sent := newFullBridge(t, DefaultPolicy().Overflow, ""), make(chan error, 1)
+		f, sent := newFullBridge(t, policy.Default().Overflow, ""), make(chan error, 1)
 		go func() {
 			sent <- f.connectAs(bridgeToWest).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must)
 		}()
@@ -211,7 +213,7 @@ func TestBridgeReleasesTheSendsThatItWouldSkip(t *testing.T) {
 func TestResentEchoIsDropped(t *testing.T) {
 	for _, stored := range []bool{false, true} {
 		simulate(t, fmt.Sprint("persistent ", stored), func(t *testing.T) {
-			f, m := newFullBridge(t, DefaultPolicy().Overflow, ""), forwardedOver("[east]")
+			f, m := newFullBridge(t, policy.Default().Overflow, ""), forwardedOver("[east]")
 			m.Persistent = stored
 			for i := range 2 {
 				if i > 0 && stored {
@@ -220,7 +222,7 @@ func TestResentEchoIsDropped(t *testing.T) {
 				f.must(f.connectAs(bridgeToEast).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, f.must))
 				synctest.Wait()
 			}
-			if n := f.b.Totals().Count(ReasonDuplicate); n != 1 {
+			if n := f.b.Totals().Count(ledger.Duplicate); n != 1 {
 				t.Errorf("%d messages are dropped as duplicates, want 1", n)
 			}
 		})

@@ -9,8 +9,11 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -112,8 +115,8 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 // client id or the QoS, so that its topic no longer feeds it. It then works like a queue from before the plug-in.
 func (ms *master) dottedTarget(d message.Destination) message.Destination {
 	converted := ms.dotted(d)
-	consumer, topic, _ := cutElements(d.Name, 2)
-	feeds := func(v VirtualTopic) bool { return reaches(v.queuesOf(ms.dottedTopics(topic)), converted.Name) }
+	consumer, topic, _ := wildcard.CutElements(d.Name, 2)
+	feeds := func(v policy.VirtualTopic) bool { return reaches(v.QueuesOf(ms.dottedTopics(topic)), converted.Name) }
 	if d.Kind == message.Queue && ms.unconverted(consumer) && !slices.ContainsFunc(ms.rules().virtualTopics(), feeds) {
 		return d
 	}
@@ -297,7 +300,7 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *broker.Spec, all [
 		}
 	}
 	var f *backfill
-	if t.Action == session.Create && t.Replaces == "" && c.master.rules().Policies.mayBuffer(want.Topic) {
+	if t.Action == session.Create && t.Replaces == "" && c.master.rules().Policies.MayBuffer(want.Topic) {
 		spec.Retroactive = true
 		f = newBackfill(&subscription{conn: c, spec: *spec}) // the session's consumer waits for it
 	}
@@ -363,7 +366,7 @@ func (b *sessionBatch) delete(t *session.Target) (err error) {
 
 func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 	c, ms := b.c, b.c.master
-	x := &exit{box: box, reason: ReasonUnsubscribed, actor: c.label}
+	x := &exit{box: box, reason: ledger.Unsubscribed, actor: c.label}
 	var ended func(store.Outcome, error)
 	if box.durable != nil {
 		if err := c.mayUseMailbox(box); err != nil {
@@ -373,12 +376,12 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 			return inUse(box.durable)
 		}
 		if c.Info().Trusted && c.Info().ClientID != "" { // the broker ends an abandoned session
-			x.reason = ReasonSubscriptionExpired
+			x.reason = ledger.SubscriptionExpired
 		}
 		ended = func(out store.Outcome, err error) { ms.durableDeleted(x, &out, err) }
 	} else {
 		err := cmp.Or(c.mayAll(access.Delete, box.dest), ms.checkUnused(sessionOp, box))
-		x.reason, x.user = ReasonDeleted, userOf(c.reviewed(true))
+		x.reason, x.user = ledger.Deleted, userOf(c.reviewed(true))
 		if q, _ := ms.cfg.Store.Queue(box.id); err == nil && q.Depth > 0 && b.mayBin {
 			err = ms.discardVia(c.reviewed(true), sessionOp, box.volume(), 0, func(toBin bool) error { x.toBin = toBin; return nil })
 		}

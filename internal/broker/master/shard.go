@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
@@ -53,11 +54,11 @@ type event struct {
 	bytes       int64  // in-flight bytes to release after the event is handled
 	consumer    *queue.Consumer
 	entries     []*queue.Entry
-	why         queue.Reason // for evReturn
-	note        string       // for evReject and evSettle
-	reason      Reason       // for evSettle
-	publication *publication // for evPublish; nil if it does not matter whether a subscription selects msg
-	audit       *topicAudit  // for evPublish; may be nil
+	why         queue.Reason  // for evReturn
+	note        string        // for evReject and evSettle
+	reason      ledger.Reason // for evSettle
+	publication *publication  // for evPublish; nil if it does not matter whether a subscription selects msg
+	audit       *topicAudit   // for evPublish; may be nil
 	page        *page
 	call        func()
 }
@@ -165,7 +166,7 @@ func (s *shard) handle(ev *event) {
 			if e.Bare = ev.missing > 0; e.Bare { // a trim subtracts the size from the stored bytes
 				e.Missing, e.Size = ev.missing, e.Size+ev.missing
 			}
-			ev.box.policy().measure(e, ev.msg)
+			measureStored(ev.box.policy(), e, ev.msg)
 			if ev.failed > 0 {
 				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
 				s.logCount(ev.box.id, ev.box.pos(e), e.Count)
@@ -280,7 +281,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 		if box.lastUse.ended() || box.recreatedBy(m) && from.mayCreate(box.dest) == nil {
 			s.master.resend(box, m)
 		} else if !box.isTopicSubscriber() {
-			s.master.notEnqueued(ReasonDestinationDeleted, box.dest, nil, m, from)
+			s.master.notEnqueued(ledger.DestinationDeleted, box.dest, nil, m, from)
 		}
 		return
 	}
@@ -439,11 +440,11 @@ func (s *shard) perform(box *mailbox) {
 		case queue.Delay:
 			delays = true
 		case queue.Purged:
-			(&exit{box: box, reason: ReasonPurged, entry: f.Entry}).countVolatile(1)
+			(&exit{box: box, reason: ledger.Purged, entry: f.Entry}).countVolatile(1)
 		case queue.Erase:
 			s.loader.inbox.post(request{box: box, key: box.offloaded, erase: f.Entry})
 		case queue.Unreadable:
-			(&exit{box: box, reason: ReasonSpillLost, entry: f.Entry}).countVolatile(1)
+			(&exit{box: box, reason: ledger.SpillLost, entry: f.Entry}).countVolatile(1)
 		case queue.Discard:
 			s.discarded(box, f)
 		case queue.Disowned:
@@ -502,7 +503,7 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 	if c := box.topicCounters(m.Destination); c != nil {
 		c.left.Add(1)
 	}
-	(&exit{box: box, reason: ReasonSlowSubscriber, entry: f.Entry, msg: m}).countVolatile(1)
+	(&exit{box: box, reason: ledger.SlowSubscriber, entry: f.Entry, msg: m}).countVolatile(1)
 	box.stats.discarded.Add(1)
 	if box.policy().Advise.Discarding {
 		ev := Event{Kind: MessageDiscarded, Destination: m.Destination, Message: m, Count: f.N}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -391,7 +392,7 @@ func (s *shard) loaded(box *mailbox, p *page) {
 		s.master.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", err)
 	}
 	if p.lost > 0 && p.key == box.spill { // if the spill list has changed, a purge or deletion has already counted the lost messages
-		(&exit{box: box, reason: ReasonSpillLost}).countVolatile(p.lost)
+		(&exit{box: box, reason: ledger.SpillLost}).countVolatile(p.lost)
 	}
 	switch {
 	case p.then != nil && (p.err == nil || !p.retry):

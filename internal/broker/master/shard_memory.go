@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -139,7 +141,7 @@ func (s *shard) expire(box *mailbox, now int64) {
 // limits.
 func (b *mailbox) excess() (n, bytes int) {
 	p := b.policy()
-	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
+	if p.Overflow != policy.OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
 		return 0, 0
 	}
 	v := b.droppable(b.volume().over(p))
@@ -155,28 +157,28 @@ func (b *mailbox) lastCounted(excessBytes int) uint64 {
 	return uint64(info.Last)
 }
 
-// measure sets the stored size of a new message. It omits the header, whose encoding takes time, unless the message
+// measureStored sets the stored size of a new message. It omits the header, whose encoding takes time, unless the message
 // may be oversized. The size in memory is the larger one.
-func (p *Policy) measure(e *queue.Entry, m *message.Message) {
+func measureStored(p *policy.Policy, e *queue.Entry, m *message.Message) {
 	if e.Stored = max(len(m.Body), e.Missing); p.QueueBytes > 0 && int64(e.Size) > p.QueueBytes {
 		e.Stored = storedSize(m, e.Stored)
 	}
 }
 
 // oversized reports whether OverflowDropOldest drops a message because it alone exceeds QueueBytes.
-func (p *Policy) oversized(e *queue.Entry) bool {
-	if p.Overflow != OverflowDropOldest || p.QueueBytes <= 0 {
+func oversized(p *policy.Policy, e *queue.Entry) bool {
+	if p.Overflow != policy.OverflowDropOldest || p.QueueBytes <= 0 {
 		return false
 	}
 	size := int64(e.Stored)
 	if m, loaded := e.Value.(*message.Message); e.Volatile || loaded && int64(e.Size) > p.QueueBytes {
-		size = pendingVolume(e, m).bytes // measure may have omitted the header under an earlier policy
+		size = pendingVolume(e, m).bytes // measureStored may have omitted the header under an earlier policy
 	}
 	return size > p.QueueBytes
 }
 
 // forget releases a mailbox that has ended. Its non-persistent messages exit with the given reason.
-func (s *shard) forget(box *mailbox, reason Reason) {
+func (s *shard) forget(box *mailbox, reason ledger.Reason) {
 	box.deleted.Store(true)
 	(&exit{box: box, reason: reason}).countVolatile(box.stats.volatile.Load())
 	s.releaseHeld(box)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -122,8 +123,8 @@ func TestDropOldestEndsWhenAcknowledgementsFreeSpace(t *testing.T) {
 		q, disk := queueNamed("q"), &badDisk{}
 		r := newRig(t, func(c *Config) {
 			disk.Store, c.Store = c.Store, disk
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
-				p.QueueMessages, p.Overflow, p.WindowMessages, p.DeadLetter.Kind = 4, OverflowDropOldest, 2, DeadLetterDiscard
+			c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
+				p.QueueMessages, p.Overflow, p.WindowMessages, p.DeadLetter.Kind = 4, policy.OverflowDropOldest, 2, policy.DeadLetterDiscard
 			})}
 		})
 		a := r.connect("")
@@ -166,11 +167,11 @@ func TestOversizedMessageDisplacesNothing(t *testing.T) {
 			r.connect("").mustCommit()
 		},
 	} {
-		for _, kind := range []DeadLetterKind{DeadLetterDiscard, DeadLetterShared} {
+		for _, kind := range []policy.DeadLetterKind{policy.DeadLetterDiscard, policy.DeadLetterShared} {
 			simulate(t, route+"/"+string(kind), func(t *testing.T) {
 				r := newRig(t, func(c *Config) {
-					c.Policies.Entries = []Entry{{Pattern: name, Policy: policyWith(func(p *Policy) {
-						p.QueueBytes, p.Overflow, p.WindowMessages = 5000, OverflowDropOldest, 2
+					c.Policies.Entries = []policy.Entry{{Pattern: name, Policy: policyWith(func(p *policy.Policy) {
+						p.QueueBytes, p.Overflow, p.WindowMessages = 5000, policy.OverflowDropOldest, 2
 						p.DeadLetter.Kind, p.DeadLetter.ProcessNonPersistent = kind, true
 					})}}
 				})
@@ -178,7 +179,7 @@ func TestOversizedMessageDisplacesNothing(t *testing.T) {
 				c.sends(q, 1, 3)
 				send(r, c)
 				advance(time.Second)
-				if r.wantBodies(name, "1", "2", "3"); kind == DeadLetterShared {
+				if r.wantBodies(name, "1", "2", "3"); kind == policy.DeadLetterShared {
 					r.wantBodies("ActiveMQ.DLQ", large)
 				}
 			})
@@ -213,8 +214,8 @@ func TestUnloadedMessageIsNotOversized(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) {
-				p.QueueMessages, p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 2, 5050, OverflowDropOldest, DeadLetterDiscard
+			r := newRig(t, withPolicy(func(p *policy.Policy) {
+				p.QueueMessages, p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 2, 5050, policy.OverflowDropOldest, policy.DeadLetterDiscard
 				p.RedeliveryDelay = time.Hour
 			}))
 			c := r.connect("")
@@ -240,8 +241,8 @@ func TestReloadDropsMessageWithOversizedHeader(t *testing.T) {
 		c.sends(q, 1, 3)
 		c.send(persistent(q, "large").With("p", strings.Repeat("x", 6000)), nil)
 		synctest.Wait()
-		r.reload(Rules{Policies: Policies{Entries: []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) {
-			p.QueueBytes, p.Overflow = 5000, OverflowDropOldest
+		r.reload(Rules{Policies: policy.Set{Entries: []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+			p.QueueBytes, p.Overflow = 5000, policy.OverflowDropOldest
 		})}}}})
 		advance(time.Second)
 		r.wantBodies("q", "1", "2", "3")
@@ -249,8 +250,8 @@ func TestReloadDropsMessageWithOversizedHeader(t *testing.T) {
 }
 
 func discardsAbove(bytes int64) Rules {
-	return defaultEntry(func(p *Policy) {
-		p.QueueBytes, p.Overflow, p.DeadLetter.Kind = bytes, OverflowDropOldest, DeadLetterDiscard
+	return defaultEntry(func(p *policy.Policy) {
+		p.QueueBytes, p.Overflow, p.DeadLetter.Kind = bytes, policy.OverflowDropOldest, policy.DeadLetterDiscard
 	})
 }
 
@@ -284,7 +285,7 @@ func TestOversizedArrivalLeavesTheBinToTheStartExcess(t *testing.T) {
 			r.failover()
 			r.connect("").send(compose(queueNamed("q,other"), strings.Repeat("x", 9000)), nil)
 			advance(time.Second)
-			r.cfg.Policies = Policies{}
+			r.cfg.Policies = policy.Set{}
 			r.failover()
 			for _, entry := range r.b.InBin() {
 				r.must(errorOf(r.b.RestoreFromBin(t.Context(), entry.ID)))
@@ -300,11 +301,11 @@ func TestOversizedMessageThatItsDLQRefusesIsDelivered(t *testing.T) {
 	for name, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
-					{Pattern: "q", Policy: policyWith(func(p *Policy) {
-						p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, OverflowDropOldest, true
+				c.Policies.Entries = []policy.Entry{
+					{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+						p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, policy.OverflowDropOldest, true
 					})},
-					{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 5000 })},
+					{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 5000 })},
 				}
 			})
 			c, q, large := r.connect(""), queueNamed("q"), strings.Repeat("x", 6000)

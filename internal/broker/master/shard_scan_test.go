@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -46,15 +47,15 @@ type scanRig struct {
 	reads *heldReads
 }
 
-func newScanRig(t *testing.T, dest message.Destination, change func(*Policy)) *scanRig {
+func newScanRig(t *testing.T, dest message.Destination, change func(*policy.Policy)) *scanRig {
 	r := &scanRig{dest: dest, reads: &heldReads{}}
-	p := policyWith(func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 20, 0 })
+	p := policyWith(func(p *policy.Policy) { p.WindowMessages, p.ExpirePeriod = 20, 0 })
 	if change != nil {
 		change(&p)
 	}
 	r.rig = newRig(t, func(c *Config) {
 		r.reads.Store, c.Store = c.Store, r.reads
-		c.Policies.Default = &Entry{Policy: p}
+		c.Policies.Default = &policy.Entry{Policy: p}
 	})
 	return r
 }
@@ -237,7 +238,7 @@ func TestRollbackDuringScan(t *testing.T) {
 // Messages that arrive in a lane that the scan has passed are delivered first.
 func TestPrioritiesDuringScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newScanRig(t, queueNamed("deep"), func(p *Policy) { p.Prioritized = true })
+		r := newScanRig(t, queueNamed("deep"), func(p *policy.Policy) { p.Prioritized = true })
 		r.fill(func(n int, m *message.Message) {
 			if n < 100 {
 				m.Priority = 0
@@ -308,7 +309,7 @@ func TestDurableSelectorsWithDeepBacklogs(t *testing.T) {
 func TestSlowConsumerLeavesRoomForScans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 2000
-		r := newScanRig(t, queueNamed("deep"), func(p *Policy) { p.WindowMessages, p.WindowBytes = 2000, 60*size })
+		r := newScanRig(t, queueNamed("deep"), func(p *policy.Policy) { p.WindowMessages, p.WindowBytes = 2000, 60*size })
 		reads := &headerCounter{Store: r.cfg.Store}
 		r.cfg.Store = reads
 		r.fill(func(_ int, m *message.Message) { m.Body = make([]byte, size) })
@@ -458,7 +459,7 @@ func TestSelectorsShareOneScan(t *testing.T) {
 		c.nothing(q.rig)
 		q.wantPasses(t, "consumers that are often without credit", 1.3)
 
-		q = newDeepQueue(t, 3*DefaultPolicy().WindowMessages) // shorter, because deliveries cost more than reads
+		q = newDeepQueue(t, 3*policy.Default().WindowMessages) // shorter, because deliveries cost more than reads
 		c = start(1, 10, func(i int) string { return fmt.Sprint("n % 10 = ", i) })
 		q.receive(t, c, q.depth, consume)
 		c.nothing(q.rig)

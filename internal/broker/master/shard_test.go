@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -14,9 +15,9 @@ import (
 func TestClockSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ahead atomic.Int64
-		p := policyWith(func(p *Policy) { p.ExpirePeriod, p.RedeliveryDelay = 20*time.Millisecond, 20*time.Millisecond })
+		p := policyWith(func(p *policy.Policy) { p.ExpirePeriod, p.RedeliveryDelay = 20*time.Millisecond, 20*time.Millisecond })
 		r := newRig(t, func(c *Config) {
-			c.Policies.Default = &Entry{Policy: p}
+			c.Policies.Default = &policy.Entry{Policy: p}
 			c.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		})
 		ahead.Store(int64(time.Hour))
@@ -42,13 +43,13 @@ func TestClockSetBack(t *testing.T) {
 func TestExpiredBeyondTheWindow(t *testing.T) {
 	for dead, individual := range map[message.Destination]bool{topicNamed("ActiveMQ.DLQ.Queue.q"): true, queueNamed("ActiveMQ.DLQ"): false} {
 		simulate(t, dead.String(), func(t *testing.T) {
-			p := policyWith(func(p *Policy) {
+			p := policyWith(func(p *policy.Policy) {
 				p.WindowMessages, p.ExpirePeriod = 2, 20*time.Millisecond
 				if individual {
-					p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true
+					p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, true
 				}
 			})
-			r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: p} })
+			r := newRig(t, func(c *Config) { c.Policies.Default = &policy.Entry{Policy: p} })
 			dlqReader := r.connect("dead")
 			dlqReader.subscribe(broker.Spec{Destination: dead, Prefetch: 100})
 			a := r.connect("a")
@@ -68,8 +69,8 @@ func TestExpiredBeyondTheWindow(t *testing.T) {
 // the queue exceeds its window.
 func TestExpiredBeyondTheWindowWithSelector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := policyWith(func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 2, 20*time.Millisecond })
-		r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: p} })
+		p := policyWith(func(p *policy.Policy) { p.WindowMessages, p.ExpirePeriod = 2, 20*time.Millisecond })
+		r := newRig(t, func(c *Config) { c.Policies.Default = &policy.Entry{Policy: p} })
 		dlqReader := r.connect("dead")
 		dlqReader.subscribe(broker.Spec{Destination: queueNamed("ActiveMQ.DLQ"), Prefetch: 100, Selector: "JMSPriority = 7"})
 		a := r.connect("a")

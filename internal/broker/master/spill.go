@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -228,7 +229,7 @@ func (s *shard) offload(box *mailbox, e *queue.Entry, m *message.Message) {
 		box.offloaded = spillKey(s.master.ids.Add(1)) | offloadedList
 	}
 	if box.tracePlace() != nil {
-		e.Trace = traceHash(m.JMSMessageID())
+		e.Trace = trace.Hash(m.JMSMessageID())
 	}
 	s.write(box, box.offloaded, &queue.Entry{Place: e.Place, Size: e.Size, Value: m})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
@@ -40,7 +41,7 @@ func spillRig(t *testing.T, pending int, change func(*Config)) (*rig, *fillableS
 	spill := &fillableSpill{Spill: disk}
 	r := newRig(t, func(c *Config) {
 		c.Spill = spill
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes = pending; p.PendingLimit = 100 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.PendingBytes = pending; p.PendingLimit = 100 })}
 		if change != nil {
 			change(c)
 		}
@@ -390,7 +391,7 @@ func TestLostOffloadedMessagesAreCounted(t *testing.T) {
 func TestUnacknowledgedDeliveriesPauseTheirConsumer(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Limits.Memory = 1 << 30
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Advise.Consumed = true })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Advise.Consumed = true })}
 	})
 	const allowed = (128<<20 + freeUnacked) >> 20
 	c, body := r.connect("c"), make([]byte, 1<<20)
@@ -530,7 +531,7 @@ func TestSpilledAdvisoriesLeaveNoBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4000, func(c *Config) {
 			c.Policies.Default.Policy.Advise.Delivery = true
-			c.Virtual.Composites = []Composite{{Destination: topicNamed("ActiveMQ.Advisory.MessageDelivered.Queue.q"), Forward: []Forward{{Destination: queueNamed("log")}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("ActiveMQ.Advisory.MessageDelivered.Queue.q"), Forward: []policy.Forward{{Destination: queueNamed("log")}}}}
 		})
 		a := r.connect("")
 		a.sends(queueNamed("q"), 1, 20)
@@ -552,9 +553,9 @@ func TestSpilledAdvisoriesLeaveNoBytes(t *testing.T) {
 }
 
 func TestAbandonedPollersBlockNoProducer(t *testing.T) {
-	for name, change := range map[string]func(*Policy){
-		"limit": func(p *Policy) { p.PendingLimit = 10 },
-		"abort": func(p *Policy) {
+	for name, change := range map[string]func(*policy.Policy){
+		"limit": func(p *policy.Policy) { p.PendingLimit = 10 },
+		"abort": func(p *policy.Policy) {
 			p.PendingLimit, p.Slow.Abort, p.Slow.CheckPeriod, p.Slow.MaxDuration = -1, true, time.Second, time.Second
 		},
 	} {

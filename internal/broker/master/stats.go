@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -97,10 +99,10 @@ type DestinationStats struct {
 	InFlight    int                 // unacknowledged deliveries
 	Memory      int64               // bytes of messages in memory
 	DeadLetters bool                // the queue is the dead letter queue of a policy
-	Policy      *Policy             // the effective policy; read-only
+	Policy      *policy.Policy      // the effective policy; read-only
 	Owner       string              // id of the connection that owns a temporary destination
 	Durables    int                 // durable subscriptions of a topic; not included in Consumers
-	Balance     Balance
+	Balance     ledger.Balance
 	Counts
 }
 
@@ -334,7 +336,7 @@ func (b *mailbox) counted(inFlight int) DestinationStats {
 		Counts: b.stats.counts(), Pending: uint64(max(b.stats.volatile.Load(), 0)),
 		Spilled: uint64(max(b.stats.spilled.Load(), 0)),
 	}
-	s.Balance = b.ledger.balance(s.Pending)
+	s.Balance = b.ledger.Balance(s.Pending)
 	if b.owner != nil {
 		s.Owner = b.owner.ID()
 	}
@@ -498,22 +500,6 @@ type Activity struct {
 	Exits     []uint64 // messages that have left since this node became master, indexed by Reason
 }
 
-// A sampleMark holds the value of a counter at the previous sample.
-type sampleMark struct{ atomic.Uint64 }
-
-// advance returns the growth of the counter. A counter that was reset has grown from 0.
-func (m *sampleMark) advance(now uint64) uint64 {
-	before := m.Load()
-	if now == before {
-		return 0
-	}
-	m.Store(now)
-	if now < before {
-		return now
-	}
-	return now - before
-}
-
 // SampleActivity calls fn for each queue, in no particular order, and returns the activity of the
 // whole broker, including topics and temporary destinations. The argument of fn is valid only
 // until fn returns. The result is false if this node is not the master.
@@ -525,10 +511,10 @@ func (b *Broker) SampleActivity(fn func(*Activity)) (Activity, bool) {
 	if ms == nil {
 		return Activity{}, false
 	}
-	total, a := Activity{Exits: make([]uint64, reasonLimit)}, Activity{Exits: make([]uint64, reasonLimit)}
-	ms.totals.sample(&total)
+	total, a := Activity{Exits: make([]uint64, ledger.ReasonLimit)}, Activity{Exits: make([]uint64, ledger.ReasonLimit)}
+	total.Pending, total.Enqueued, total.Left = ms.totals.Sample(total.Exits)
 	for _, box := range ms.registry.boxes() {
-		box.ledger.sample(&a)
+		a.Pending, a.Enqueued, a.Left = box.ledger.Sample(a.Exits)
 		a.Queue, a.Consumers = box.dest.Name, int(box.stats.consumers.Load())
 		total.Pending += a.Pending
 		total.Consumers += a.Consumers
@@ -540,28 +526,10 @@ func (b *Broker) SampleActivity(fn func(*Activity)) (Activity, bool) {
 		}
 	}
 	for _, t := range ms.registry.allTopics() {
-		total.Enqueued += t.ledger.sampledEnqueued.advance(t.stats.enqueued.Load())
+		total.Enqueued += t.sampled.Advance(t.stats.enqueued.Load())
 		total.Consumers += int(t.stats.consumers.Load())
 	}
 	return total, true
-}
-
-// sample sets the counts of a. It derives Pending from the balance, which avoids the store's lock.
-func (l *ledger) sample(a *Activity) {
-	clear(a.Exits)
-	left := l.acknowledged.Load()
-	a.Exits[ReasonAcknowledged] = left
-	if others := l.others.Load(); others != nil {
-		for r := ReasonAcknowledged + 1; r < reasonLimit; r++ {
-			if n := others[r].Load(); n > 0 && r.IsExit() {
-				a.Exits[r] = n
-				left += n
-			}
-		}
-	}
-	enqueued := l.enqueued.Load()
-	entered := enqueued + l.recovered.Load()
-	a.Pending, a.Enqueued, a.Left = entered-min(left, entered), l.sampledEnqueued.advance(enqueued), l.sampledLeft.advance(left)
 }
 
 // An OldestMessage is the result of Broker.OldestMessage.

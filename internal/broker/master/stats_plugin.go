@@ -143,7 +143,7 @@ func (ms *master) matchingDestinations(patterns []message.Destination) (all []De
 	}
 	ms.broker.Walk(func(f *Found) bool {
 		d := f.Destination()
-		if !f.Durable() && slices.ContainsFunc(patterns, func(p message.Destination) bool { return p.Kind == d.Kind && Match(p.Name, d.Name) }) {
+		if !f.Durable() && slices.ContainsFunc(patterns, func(p message.Destination) bool { return p.Kind == d.Kind && wildcard.Match(p.Name, d.Name) }) {
 			all = append(all, f.Stats())
 		}
 		return true

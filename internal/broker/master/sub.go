@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -348,7 +349,7 @@ func (s *subscription) open(all []message.Destination) error {
 }
 
 // virtualTopics are the virtual topics of one ruleSet.
-type virtualTopics []VirtualTopic
+type virtualTopics []policy.VirtualTopic
 
 func (rs *ruleSet) virtualTopics() virtualTopics { return rs.Virtual.Topics }
 
@@ -360,7 +361,7 @@ func (all virtualTopics) watches(d message.Destination) bool {
 	}
 	if d.Kind == message.Queue {
 		for _, v := range all {
-			if v.consumes(d.Name) {
+			if v.Consumes(d.Name) {
 				return false
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -160,7 +161,7 @@ func (f *backfill) start(box *mailbox) {
 		if box.backfillErr = f.run(); box.backfillErr == nil {
 			return
 		}
-		if err := ms.dropDurable(ms.ctx, "subscribe", exit{box: box, reason: ReasonUnsubscribed, actor: f.sub.conn.label}); err != nil && !box.removed.Load() {
+		if err := ms.dropDurable(ms.ctx, "subscribe", exit{box: box, reason: ledger.Unsubscribed, actor: f.sub.conn.label}); err != nil && !box.removed.Load() {
 			ms.logFailure(err, "Cannot delete a refused durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 			return // it stays out of the routes, and the client's next request replaces it
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -123,7 +124,7 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 	if v := b.query; v != nil && v.ID != "" {
 		match := box.matcher(b.sub.selector)
 		q.Look, q.Text = browseScanLimit, []byte(v.ID)
-		q.Match = func(e *queue.Entry) bool { return hasID(e.Value.(*message.Message), v.ID) && match(e) }
+		q.Match = func(e *queue.Entry) bool { return trace.HasID(e.Value.(*message.Message), v.ID) && match(e) }
 	}
 	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, small: b.query == nil, then: then})
 }

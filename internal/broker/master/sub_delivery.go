@@ -40,7 +40,7 @@ func (l *source) deliveryFor(e *queue.Entry, now int64) *delivery {
 	d := l.sub.newDelivery(broker.Delivery{Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, Pinned: e.Pinned, At: now})
 	d.source, d.entry = l, e
 	if e.Attempts > 0 {
-		d.RedeliveryDelay = time.Duration(l.box.policy().redeliveryDelay(e.Attempts)) * time.Millisecond
+		d.RedeliveryDelay = time.Duration(l.box.policy().DelayBefore(e.Attempts)) * time.Millisecond
 	}
 	return d
 }

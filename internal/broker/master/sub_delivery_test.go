@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -31,9 +32,9 @@ func TestOriginal(t *testing.T) {
 }
 
 // policyRig returns a broker with a spill and one policy for all destinations.
-func policyRig(t *testing.T, change func(*Policy)) *rig {
+func policyRig(t *testing.T, change func(*policy.Policy)) *rig {
 	t.Helper()
-	p := DefaultPolicy()
+	p := policy.Default()
 	change(&p)
 	spill, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
 	if err != nil {
@@ -41,7 +42,7 @@ func policyRig(t *testing.T, change func(*Policy)) *rig {
 	}
 	t.Cleanup(func() { spill.Close() })
 	return newRig(t, func(c *Config) {
-		c.Policies = Policies{Default: &Entry{Policy: p}}
+		c.Policies = policy.Set{Default: &policy.Entry{Policy: p}}
 		c.Spill = spill
 	})
 }
@@ -55,7 +56,7 @@ func withProperty(m *message.Message, name string, value any) *message.Message {
 func TestSelectorsOverTheWholeQueue(t *testing.T) {
 	for _, kind := range []string{"persistent", "non-persistent"} {
 		t.Run(kind, func(t *testing.T) {
-			r := policyRig(t, func(p *Policy) { p.WindowMessages, p.PendingBytes = 10, 4000 })
+			r := policyRig(t, func(p *policy.Policy) { p.WindowMessages, p.PendingBytes = 10, 4000 })
 			d := queueNamed("q")
 			a, b := r.connect("a"), r.connect("b")
 			var want []string
@@ -89,7 +90,7 @@ func TestSelectorsOverTheWholeQueue(t *testing.T) {
 
 // Many consumers on one queue each select their own reply by correlation id.
 func TestAnswersByCorrelation(t *testing.T) {
-	r := policyRig(t, func(p *Policy) { p.WindowMessages = 10 })
+	r := policyRig(t, func(p *policy.Policy) { p.WindowMessages = 10 })
 	d := queueNamed("answers")
 	server, client := r.connect("server"), r.connect("client")
 	const n = 300
@@ -170,7 +171,9 @@ func TestGroups(t *testing.T) {
 // A failed message is redelivered after its delay, and does not block other messages.
 func TestRedeliveryDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := policyRig(t, func(p *Policy) { p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2 })
+		r := policyRig(t, func(p *policy.Policy) {
+			p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2
+		})
 		d := queueNamed("q")
 		a := r.connect("a")
 		a.sends(d, 1, 2)
@@ -224,7 +227,9 @@ func TestPause(t *testing.T) {
 
 // A queue with OverflowDropOldest shrinks to its limit and keeps the newest messages.
 func TestDropOldest(t *testing.T) {
-	r := policyRig(t, func(p *Policy) { p.QueueMessages, p.Overflow, p.WindowMessages = 5, OverflowDropOldest, 10 })
+	r := policyRig(t, func(p *policy.Policy) {
+		p.QueueMessages, p.Overflow, p.WindowMessages = 5, policy.OverflowDropOldest, 10
+	})
 	d := queueNamed("q")
 	a := r.connect("a")
 	a.sends(d, 1, 200)
@@ -246,7 +251,7 @@ func TestPendingLimit(t *testing.T) {
 		{3, 2, []string{"0", "8", "9"}},
 		{-1, 2, []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "9"}},
 	} {
-		r := policyRig(t, func(p *Policy) { p.PendingLimit, p.TopicPrefetch, p.Advise.Discarding = test.policy, 1, true })
+		r := policyRig(t, func(p *policy.Policy) { p.PendingLimit, p.TopicPrefetch, p.Advise.Discarding = test.policy, 1, true })
 		d := topicNamed("t")
 		a := r.connect("a")
 		a.subscribe(broker.Spec{Destination: d, MaxWaiting: test.own})
@@ -266,7 +271,7 @@ func TestPendingLimit(t *testing.T) {
 
 func TestPendingLimitSparesMessagesThatWaitForTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := policyRig(t, func(p *Policy) { p.PendingLimit = 1 })
+		r := policyRig(t, func(p *policy.Policy) { p.PendingLimit = 1 })
 		c, d := r.connect(""), topicNamed("t")
 		c.subscribe(broker.Spec{Destination: d, Prefetch: 10})
 		tx, err := c.c.Begin()
@@ -285,7 +290,7 @@ func TestPendingLimitSparesMessagesThatWaitForTheConnection(t *testing.T) {
 
 func TestPendingLimitKeepsTheAdvisoriesOfBridges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := policyRig(t, func(p *Policy) { p.PendingLimit = 1 })
+		r := policyRig(t, func(p *policy.Policy) { p.PendingLimit = 1 })
 		for i := range 5 {
 			r.connect("").subscribe(broker.Spec{Destination: queueNamed(fmt.Sprint(i))})
 		}
@@ -302,7 +307,7 @@ func TestPendingLimitKeepsTheAdvisoriesOfBridges(t *testing.T) {
 // The Java client restores a consumer with a prefetch of 0, and raises it afterwards.
 func TestPendingLimitWaitsForTheCreditOfAReturningConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := policyRig(t, func(p *Policy) { p.PendingLimit = 1 })
+		r := policyRig(t, func(p *policy.Policy) { p.PendingLimit = 1 })
 		spec := broker.Spec{ID: "s", Destination: topicNamed("t"), Prefetch: 10}
 		r.connectAs(resuming).subscribe(spec)
 		r.transfer()
@@ -325,7 +330,7 @@ func TestPendingLimitWaitsForTheCreditOfAReturningConsumer(t *testing.T) {
 // Messages beyond the window expire even if the queue has no consumer.
 func TestExpiryBeyondTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := policyRig(t, func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
+		r := policyRig(t, func(p *policy.Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
 		d := queueNamed("q")
 		a := r.connect("a")
 		for i := range 100 {
@@ -344,7 +349,7 @@ func TestExpiryBeyondTheWindow(t *testing.T) {
 func TestPriorities(t *testing.T) {
 	for _, kind := range []string{"persistent", "non-persistent"} {
 		t.Run(kind, func(t *testing.T) {
-			r := policyRig(t, func(p *Policy) { p.Prioritized, p.WindowMessages, p.PendingBytes = true, 10, 4000 })
+			r := policyRig(t, func(p *policy.Policy) { p.Prioritized, p.WindowMessages, p.PendingBytes = true, 10, 4000 })
 			d := queueNamed("q")
 			a := r.connect("a")
 			for i := range 200 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -176,7 +177,7 @@ func (s *subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			if err := s.checkBackfillSpace(&want, box); err != nil {
 				return nil, err
 			}
-			if err := c.dropDurable(op, box, ReasonSubscriptionReplaced); err != nil && broker.KindOf(err) == broker.KindResourceLimit {
+			if err := c.dropDurable(op, box, ledger.SubscriptionReplaced); err != nil && broker.KindOf(err) == broker.KindResourceLimit {
 				return nil, &broker.Error{Kind: broker.KindResourceLimit, Op: op, Err: err,
 					Detail: "subscription " + broker.Clip(want.Name) + " has a backlog for another topic, selector or noLocal flag, so consume it or unsubscribe first"}
 			} else if err != nil && !box.awaitDelete(c.Ctx) {
@@ -368,7 +369,7 @@ func (ms *master) dropDurable(ctx context.Context, op string, x exit) error {
 }
 
 // dropDurable deletes a durable subscription for its owner.
-func (c *localConn) dropDurable(op string, box *mailbox, reason Reason) error {
+func (c *localConn) dropDurable(op string, box *mailbox, reason ledger.Reason) error {
 	return c.master.dropDurable(c.reviewed(false), op, exit{box: box, reason: reason, actor: c.label})
 }
 
@@ -405,7 +406,7 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	if err != nil {
 	} else if box == nil {
 		err = broker.ActiveMQError(broker.KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
-	} else if err = c.dropDurable(op, box, ReasonUnsubscribed); err != nil {
+	} else if err = c.dropDurable(op, box, ledger.Unsubscribed); err != nil {
 		box.retryGate.reopen()
 	}
 	c.submit(failedOp(op, done, err))
@@ -557,7 +558,7 @@ func (b *mailbox) awaitDelete(ctx context.Context) bool {
 // deleteShared deletes a non-durable shared subscription whose last consumer has closed. It does
 // not block.
 func (ms *master) deleteShared(box *mailbox) {
-	x := &exit{box: box, reason: ReasonSubscriberClosed}
+	x := &exit{box: box, reason: ledger.SubscriberClosed}
 	ms.propose(x.batch(), func(res store.Result, err error) {
 		var out *store.Outcome
 		if err == nil {

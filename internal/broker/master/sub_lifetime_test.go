@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 func TestEndingSubscriptionGetsNoOnlyCopy(t *testing.T) {
@@ -135,7 +136,7 @@ func TestMigrationCreatesNothingBehindASession(t *testing.T) {
 func TestQueueOfASessionIsNeverInactive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			withPolicy(func(p *Policy) { p.GCInactive = true })(c)
+			withPolicy(func(p *policy.Policy) { p.GCInactive = true })(c)
 			c.GCPeriod = time.Second
 		})
 		r.must(wait(t, func(done func(error)) { r.must(r.connect("c").c.Note("c", "for 3600", done)) }))

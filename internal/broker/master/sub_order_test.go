@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -12,7 +13,7 @@ import (
 func TestDroppedCopyEndsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "a", Policy: policyWith(func(p *Policy) { p.Audit = true })}}
+			c.Policies.Entries = []policy.Entry{{Kind: message.Topic, Pattern: "a", Policy: policyWith(func(p *policy.Policy) { p.Audit = true })}}
 		})
 		c := r.connect("c")
 		a := c.subscribe(broker.Spec{Destination: topicNamed("a"), Ordered: true}).topics[0]

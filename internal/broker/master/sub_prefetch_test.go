@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 // Each Pull delivers one message, or calls the empty callback if no message is available.
@@ -44,7 +45,7 @@ func TestPull(t *testing.T) {
 // A Pull with a selector finds a message beyond the window.
 func TestPullWithSelector(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.WindowMessages = 10 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.WindowMessages = 10 })}
 	})
 	a := r.connect("")
 	q := queueNamed("q")

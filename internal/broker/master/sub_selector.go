@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
@@ -335,8 +336,8 @@ func (c *selectorCache) condition(box *mailbox) condition {
 
 // tracks reports whether a mailbox is a queue that a selector-aware virtual topic can feed.
 func (c *selectorCache) tracks(box *mailbox) bool {
-	return box.dest.Kind == message.Queue && slices.ContainsFunc(c.master.rules().Virtual.Topics, func(v VirtualTopic) bool {
-		return v.SelectorAware && v.feeds(box.name)
+	return box.dest.Kind == message.Queue && slices.ContainsFunc(c.master.rules().Virtual.Topics, func(v policy.VirtualTopic) bool {
+		return v.SelectorAware && v.Feeds(box.name)
 	})
 }
 
@@ -519,7 +520,7 @@ func (c *selectorCache) move(from store.QueueID, to *mailbox) bool {
 // returns only after the consumer's selector is in the log.
 func (s *subscription) openRecorded(all []message.Destination) error {
 	ms := s.conn.master
-	if slices.ContainsFunc(s.conn.virtualTopics(), func(v VirtualTopic) bool { return v.SelectorAware }) {
+	if slices.ContainsFunc(s.conn.virtualTopics(), func(v policy.VirtualTopic) bool { return v.SelectorAware }) {
 		<-ms.retained.selectors.loaded
 	}
 	if err := s.open(all); err != nil {

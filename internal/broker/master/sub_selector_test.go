@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -111,9 +112,9 @@ func cacheRig(t *testing.T, cache SelectorCache, more ...func(*Config)) *rig {
 		for _, change := range more {
 			change(c)
 		}
-		v := DefaultVirtualTopic()
+		v := policy.DefaultVirtualTopic()
 		v.SelectorAware = true
-		c.Virtual.Topics, c.SelectorCache = []VirtualTopic{v}, cache
+		c.Virtual.Topics, c.SelectorCache = []policy.VirtualTopic{v}, cache
 	})
 }
 
@@ -274,8 +275,8 @@ func TestFirstMessageReachesConfiguredVirtualQueues(t *testing.T) {
 
 func TestDeadLetterTopicFeedsItsVirtualQueues(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) {
-			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "VirtualTopic.DLQ."
+		c.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
+			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = policy.DeadLetterIndividual, true, "VirtualTopic.DLQ."
 		})}}
 	})
 	queues := []string{"Consumer.A.VirtualTopic.DLQ.q", "Consumer.B.VirtualTopic.DLQ.>"}
@@ -299,9 +300,9 @@ func TestRestoreKeepsTheCachedSelectors(t *testing.T) {
 		simulate(t, variant, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withBin(c)
-				v := DefaultVirtualTopic()
+				v := policy.DefaultVirtualTopic()
 				v.SelectorAware = true
-				c.Bin.Keep, c.Virtual.Topics, c.SelectorCache.Enabled = time.Minute, []VirtualTopic{v}, true
+				c.Bin.Keep, c.Virtual.Topics, c.SelectorCache.Enabled = time.Minute, []policy.VirtualTopic{v}, true
 			})
 			pass := func(d time.Duration) {
 				if strings.HasSuffix(variant, "failovers") {

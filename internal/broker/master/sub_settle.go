@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -299,9 +300,9 @@ func (a *ackSet) remove(b *store.Batch) int {
 
 // exit returns the exit of one of the consumed messages.
 func (a *ackSet) exit(how broker.Outcome, e *queue.Entry) exit {
-	x := exit{box: a.source.box, reason: ReasonAcknowledged, entry: e, actor: a.source.sub.conn.label}
+	x := exit{box: a.source.box, reason: ledger.Acknowledged, entry: e, actor: a.source.sub.conn.label}
 	if how.Skipped {
-		x.reason, x.cause = ReasonSkipped, how.Cause
+		x.reason, x.cause = ledger.Skipped, how.Cause
 	}
 	return x
 }
@@ -417,18 +418,9 @@ func (b *mailbox) restoreDelay(e *queue.Entry) {
 	// Cap the remaining delay, because the clock of the previous master may have been ahead, or the
 	// policy may have changed.
 	now := ms.now()
-	if until := min(int64(due), now+b.policy().redeliveryDelay(e.Attempts)); until > now {
+	if until := min(int64(due), now+b.policy().DelayBefore(e.Attempts)); until > now {
 		e.DelayUntil(until)
 	}
-}
-
-// redeliveryDelay returns the delay before the n-th redelivery in milliseconds.
-func (p *Policy) redeliveryDelay(n uint32) int64 {
-	l := queue.Limits{
-		RedeliveryDelay: p.RedeliveryDelay.Milliseconds(), NextRedeliveryDelay: p.NextRedeliveryDelay.Milliseconds(),
-		RedeliveryBackOff: p.RedeliveryBackOff, MaxRedeliveryDelay: p.MaxRedeliveryDelay.Milliseconds(),
-	}
-	return l.Delay(n)
 }
 
 // pruneDelays deletes the delay, pin and rejection records of messages that are no longer in their queue. A
@@ -535,5 +527,5 @@ func (b *mailbox) withDelay(m *message.Message, e *queue.Entry) *message.Message
 	if e.Attempts == 0 {
 		return m
 	}
-	return m.With("redeliveryDelay", b.policy().redeliveryDelay(e.Attempts)).With(propJob, m.JMSMessageID())
+	return m.With("redeliveryDelay", b.policy().DelayBefore(e.Attempts)).With(propJob, m.JMSMessageID())
 }

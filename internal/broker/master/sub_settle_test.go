@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -336,11 +337,11 @@ func TestBrowserInATransaction(t *testing.T) {
 const firstDelay = testTimeout + time.Minute
 
 // delayRig returns a broker that redelivers twice, after firstDelay and after twice that time.
-func delayRig(t *testing.T, change func(*Policy)) *rig {
+func delayRig(t *testing.T, change func(*policy.Policy)) *rig {
 	return newRig(t, func(c *Config) {
-		c.Policies.DefaultRedelivery = &Redelivery{Max: 2, Delay: firstDelay, BackOff: 2}
+		c.Policies.DefaultRedelivery = &policy.Redelivery{Max: 2, Delay: firstDelay, BackOff: 2}
 		if change != nil {
-			c.Policies.Default = &Entry{Policy: policyWith(change)}
+			c.Policies.Default = &policy.Entry{Policy: policyWith(change)}
 		}
 	})
 }
@@ -435,7 +436,7 @@ func TestDelayKeepsOrderAcrossFailover(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := delayRig(t, func(p *Policy) { p.StrictOrder = strict })
+				r := delayRig(t, func(p *policy.Policy) { p.StrictOrder = strict })
 				spec := broker.Spec{Destination: queueNamed("q")}
 				c := r.connect("c")
 				c.subscribe(spec)
@@ -537,9 +538,9 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{
-					{Pattern: "strict", Policy: policyWith(func(p *Policy) { p.MaxRedeliveries = 0 })},
-					{Pattern: "late", Policy: policyWith(func(p *Policy) { p.RedeliveryDelay = 1 << 40 })},
+				c.Policies.Entries = []policy.Entry{
+					{Pattern: "strict", Policy: policyWith(func(p *policy.Policy) { p.MaxRedeliveries = 0 })},
+					{Pattern: "late", Policy: policyWith(func(p *policy.Policy) { p.RedeliveryDelay = 1 << 40 })},
 				}
 			})
 			connect := func() *client {
@@ -603,7 +604,7 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 
 func TestDelayedRedeliveryHasPluginProperties(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.RedeliveryDelay, p.MaxRedeliveries = time.Millisecond, 1 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.RedeliveryDelay, p.MaxRedeliveries = time.Millisecond, 1 })}
 	})
 	a := r.connect("")
 	a.subscribe(broker.Spec{Destination: queueNamed("q,ActiveMQ.DLQ")})
@@ -689,7 +690,7 @@ func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
 		t.Skip("make test-store runs this large test")
 	}
 	simulate(t, "failed", func(t *testing.T) {
-		r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
+		r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
 		c := r.connect("")
 		c.sends(q, 1, 1)
 		resume, received := r.log.pause(), 0
@@ -751,7 +752,7 @@ func TestRemovedDelayLeavesNoRecord(t *testing.T) {
 		a.sends(spec.Destination, 1, 1)
 		a.subscribe(spec)
 		rejectDelivery(t, a.expect("1")[0])
-		r.cfg.Policies = Policies{}
+		r.cfg.Policies = policy.Set{}
 		r.failover()
 		before, b := r.storedRecords(), r.connect("")
 		b.subscribe(spec)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 )
 
@@ -26,7 +27,7 @@ type slowState struct {
 // A slowConsumer is a consumer that has been slow for too long.
 type slowConsumer struct {
 	sub    *subscription
-	policy *Policy
+	policy *policy.Policy
 	state  *slowState
 }
 
@@ -43,7 +44,7 @@ func newSlowMonitor(ms *master) *slowMonitor {
 // period returns the time between two checks, or 0 if no policy requires checks.
 func (w *slowMonitor) period() (period time.Duration) {
 	ps := &w.master.rules().Policies
-	add := func(p *Policy) {
+	add := func(p *policy.Policy) {
 		if p.Slow.Abort || p.Advise.SlowConsumers {
 			if every := max(p.Slow.CheckPeriod, minCheckPeriod); period == 0 || every < period {
 				period = every
@@ -112,7 +113,7 @@ func (w *slowMonitor) check() {
 
 // slowPolicy returns the first policy among the subscription's sources that requires checks, or
 // nil.
-func (s *subscription) slowPolicy() *Policy {
+func (s *subscription) slowPolicy() *policy.Policy {
 	if s.browser != nil {
 		return nil
 	}
@@ -125,7 +126,7 @@ func (s *subscription) slowPolicy() *Policy {
 }
 
 // evaluate updates the state of a consumer, and reports whether the consumer must be aborted.
-func (w *slowMonitor) evaluate(s *subscription, p *Policy, k *slowState, now time.Time) bool {
+func (w *slowMonitor) evaluate(s *subscription, p *policy.Policy, k *slowState, now time.Time) bool {
 	s.Mu.Lock()
 	n := s.Counts()
 	outstanding, window, acks := n.Unsettled-n.Staged-n.Kept, s.currentPrefetch, n.Settled

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 // An aborter is an Outlet that can end one subscription.
@@ -16,10 +17,10 @@ type aborter struct {
 
 func (a *aborter) Abort(_ broker.Subscription, reason error) { a.aborted <- reason }
 
-func slowPolicy(c *clock, change func(*Policy)) func(*Config) {
+func slowPolicy(c *clock, change func(*policy.Policy)) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Now = c.now
-		cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
+		cfg.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) {
 			p.Slow.Abort = true
 			change(p)
 		})}
@@ -29,7 +30,7 @@ func slowPolicy(c *clock, change func(*Policy)) func(*Config) {
 func TestSlowConsumersAreAborted(t *testing.T) {
 	var c clock
 	var log logBuffer
-	r := newRig(t, func(cfg *Config) { slowPolicy(&c, func(*Policy) {})(cfg); cfg.Logger = log.logger() })
+	r := newRig(t, func(cfg *Config) { slowPolicy(&c, func(*policy.Policy) {})(cfg); cfg.Logger = log.logger() })
 	w := newSlowMonitor(r.b.current())
 	if p := w.period(); p != 30*time.Second {
 		t.Fatalf("the check period is %v, want 30s", p)
@@ -73,7 +74,7 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 
 func TestSlowConsumersByCount(t *testing.T) {
 	var c clock
-	r := newRig(t, slowPolicy(&c, func(p *Policy) { p.Slow.MaxDuration, p.Slow.MaxCount = 0, 3 }))
+	r := newRig(t, slowPolicy(&c, func(p *policy.Policy) { p.Slow.MaxDuration, p.Slow.MaxCount = 0, 3 }))
 	w := newSlowMonitor(r.b.current())
 	a := &aborter{client: &client{t: t, got: make(chan *broker.Delivery, 100), closed: make(chan error, 1)}, aborted: make(chan error, 1)}
 	conn, err := r.b.Connect(broker.ConnInfo{ClientID: "a"}, a)
@@ -104,7 +105,7 @@ func TestSlowConsumersByCount(t *testing.T) {
 func TestSlowAcknowledgements(t *testing.T) {
 	for _, ignore := range []bool{true, false} {
 		var c clock
-		r := newRig(t, slowPolicy(&c, func(p *Policy) {
+		r := newRig(t, slowPolicy(&c, func(p *policy.Policy) {
 			p.Slow.MaxDuration, p.Slow.MaxCount, p.Slow.MaxSinceAck, p.Slow.CheckPeriod = 0, 1, 40*time.Second, 10*time.Second
 			p.Slow.IgnoreIdle = ignore
 		}))
@@ -143,7 +144,7 @@ func TestSlowConsumerAdvisory(t *testing.T) {
 	var c clock
 	r := newRig(t, func(cfg *Config) {
 		cfg.Now = c.now
-		cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Advise.SlowConsumers = true })}
+		cfg.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Advise.SlowConsumers = true })}
 	})
 	watch := r.watch("SlowConsumer.Queue.q")
 	w := newSlowMonitor(r.b.current())
@@ -166,7 +167,7 @@ func TestSlowConsumerAdvisory(t *testing.T) {
 // A consumer is not slow if all its unacknowledged deliveries have the result Kept.
 func TestKeptIsNotSlow(t *testing.T) {
 	var c clock
-	r := newRig(t, slowPolicy(&c, func(p *Policy) {
+	r := newRig(t, slowPolicy(&c, func(p *policy.Policy) {
 		p.Slow.MaxSinceAck, p.Slow.MaxDuration, p.Slow.IgnoreIdle = time.Second, time.Second, true
 	}))
 	w := newSlowMonitor(r.b.current())
@@ -196,7 +197,7 @@ func TestKeptIsNotSlow(t *testing.T) {
 
 func TestIdlePlaceholderIsNotSlow(t *testing.T) {
 	var c clock
-	r := newRig(t, slowPolicy(&c, func(p *Policy) {
+	r := newRig(t, slowPolicy(&c, func(p *policy.Policy) {
 		p.Slow.MaxSinceAck, p.Slow.MaxCount, p.Slow.IgnoreIdle, p.Slow.IgnoreNetworking = time.Second, 1, false, false
 	}))
 	w := newSlowMonitor(r.b.current())

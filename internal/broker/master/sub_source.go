@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -120,7 +121,7 @@ func (l *source) queueDeleted() {
 func (l *source) detach(why queue.Reason) {
 	box := l.box
 	if box.isTopicSubscriber() {
-		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ReasonSubscriberClosed) }})
+		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.SubscriberClosed) }})
 		return
 	}
 	box.lastUse.use(l.sub.conn.master.now())

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
@@ -23,8 +25,9 @@ type topic struct {
 	policyCache  policyCache // see policy
 	stats        counters
 	durableStats counters // the deliveries to durable subscriptions
-	ledger       ledger
-	label        *traceLabel // see tracePlace
+	ledger       ledger.Counters
+	sampled      ledger.Mark  // stats.enqueued at the last SampleActivity
+	label        *trace.Label // see tracePlace
 	lastUse      lastUse
 	charge       charge
 	number       uint64                            // orders the topics by creation
@@ -188,9 +191,9 @@ func (a *topicAudit) has(recipient any) bool {
 }
 
 func (t *topic) noSubscription(m *message.Message, from *localConn) {
-	t.ledger.add(ReasonNoSubscription, 1)
-	t.master.totals.add(ReasonNoSubscription, 1)
-	t.master.trace.add(traceRecord{kind: traceNotEnqueued, why: ReasonNoSubscription}, m, t.tracePlace(), labelOf(from), "")
+	t.ledger.Add(ledger.NoSubscription, 1)
+	t.master.totals.Add(ledger.NoSubscription, 1)
+	t.master.trace.notEnqueued(ledger.NoSubscription, t.tracePlace(), m, from)
 }
 
 // publish passes a message to the non-durable subscriptions, and reports whether there are any. The
@@ -508,7 +511,7 @@ func (t *topic) unused() bool {
 	if a := t.subscribers.Load(); a != nil {
 		for l := range a.members() {
 			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool {
-				return p.Kind == t.dest.Kind && wildcard.IsPattern(p.Name) && Match(p.Name, t.dest.Name)
+				return p.Kind == t.dest.Kind && wildcard.IsPattern(p.Name) && wildcard.Match(p.Name, t.dest.Name)
 			}) {
 				return false
 			}

@@ -603,7 +603,7 @@ func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.P
 	}
 	if wildcard.IsPattern(pattern) {
 		for name := range ret.topics {
-			if Match(pattern, name) {
+			if wildcard.Match(pattern, name) {
 				names = append(names, name)
 			}
 		}

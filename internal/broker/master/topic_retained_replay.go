@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -41,7 +42,7 @@ const propRetained = "ActiveMQ.Retained"
 // uses Conn.Retained. A bridge would repeat them to all remote subscribers.
 func (s *subscription) mayWantRetained() bool {
 	return !s.spec.Resumed && s.isApplication() && !s.conn.usesSessions() &&
-		(s.spec.Retroactive || s.conn.master.rules().Policies.any(func(p *Policy) bool { return p.AlwaysRetroactive }))
+		(s.spec.Retroactive || s.conn.master.rules().Policies.Any(func(p *policy.Policy) bool { return p.AlwaysRetroactive }))
 }
 
 // wantsRetained is mayWantRetained, and waits for the index of retained messages if they are needed.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -37,7 +38,7 @@ func (o *client) wantSettled(want string) {
 
 func TestRetroactiveSubscriberGetsRetainedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 2 }))
+		r := newRig(t, withPolicy(func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverCount, 2 }))
 		a := r.connect("")
 		for _, m := range [][2]string{{"t.a", "old"}, {"t.a", "a"}, {"t.b", "b"}, {"t.c", "c"}, {"t.c", ""}, {"w.*", "w"}, {"u", "u"}} {
 			a.sendRetained(m[0], m[1], 0)
@@ -65,7 +66,7 @@ func TestRetainedReplayNeedsReadPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			withPermissions(c)
-			withPolicy(func(p *Policy) { p.AlwaysRetroactive = true })(c)
+			withPolicy(func(p *policy.Policy) { p.AlwaysRetroactive = true })(c)
 			p := c.Access().Permissions
 			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "t.a", Read: []string{"a"}})
 		})
@@ -80,9 +81,9 @@ func TestRetainedReplayNeedsReadPermission(t *testing.T) {
 func TestRetainedReplayDuringPublishing(t *testing.T) {
 	for _, size := range []int64{0, 2} {
 		simulate(t, fmt.Sprint("buffer of ", size), func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) {
+			r := newRig(t, withPolicy(func(p *policy.Policy) {
 				if size > 0 {
-					p.Recovery, p.RecoverySize = RecoverCount, size
+					p.Recovery, p.RecoverySize = policy.RecoverCount, size
 				}
 			}))
 			a := r.connect("")
@@ -110,7 +111,7 @@ func TestRetainedReplayDuringPublishing(t *testing.T) {
 func TestDurableReplaySurvivesChangeOfMaster(t *testing.T) {
 	for name, change := range map[string]func(*rig){"failover": (*rig).failover, "transfer": func(r *rig) { r.transfer() }} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverLast }))
+			r := newRig(t, withPolicy(func(p *policy.Policy) { p.Recovery = policy.RecoverLast }))
 			spec := broker.Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
 			a := r.connect("a")
 			a.sendRetained("t", "1", 0)
@@ -288,7 +289,7 @@ func TestRefusedBackfillKeepsOldSubscription(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 30)
 		r := newRig(t, func(c *Config) {
-			withPolicy(func(p *Policy) { p.AlwaysRetroactive = true })(c)
+			withPolicy(func(p *policy.Policy) { p.AlwaysRetroactive = true })(c)
 			c.Room = func() FreeSpace { return FreeSpace{Store: free.Load(), Temp: 1 << 30} }
 		})
 		r.connect("").sendRetained("t", "1", 0)
@@ -382,7 +383,7 @@ func TestReplayOfListFollowsAudit(t *testing.T) {
 	for audit, want := range map[bool][2]string{false: {"1 1", "1! 1!"}, true: {"1", "1!"}} {
 		for _, name := range []string{"t.*", "t.a,t.b"} {
 			simulate(t, fmt.Sprint(name, " ", audit), func(t *testing.T) {
-				r := newRig(t, withPolicy(func(p *Policy) { p.Audit = audit }))
+				r := newRig(t, withPolicy(func(p *policy.Policy) { p.Audit = audit }))
 				live, late, spec := r.connect(""), r.connect(""), broker.Spec{Destination: topicNamed(name), Retroactive: true}
 				live.subscribe(spec)
 				live.sendRetained("t.a,t.b", "1", 0)
@@ -431,7 +432,7 @@ func TestRetainedReplayDoesNotBlockTheLog(t *testing.T) {
 // As in ActiveMQ, the replay precedes the backlog. A message that is in both arrives once.
 func TestRetainedMessagesPrecedeBackfill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
+		r := newRig(t, withPolicy(func(p *policy.Policy) { p.Recovery = policy.RecoverCount }))
 		a := r.connect("a")
 		a.sendRetained("t.b", "b", 0)
 		r.failover() // empties the buffers
@@ -514,7 +515,7 @@ func TestMessageDuringReplayIsBackfilledOnce(t *testing.T) {
 			st := new(interruptedStore)
 			r := newRig(t, func(c *Config) {
 				st.Store, c.Store = c.Store.(*store.Store), st
-				withPolicy(func(p *Policy) { p.Recovery = RecoverCount })(c)
+				withPolicy(func(p *policy.Policy) { p.Recovery = policy.RecoverCount })(c)
 			})
 			a, b := r.connect("a"), r.connect("b")
 			a.sendRetained("t.b", "b", 0)
@@ -590,7 +591,7 @@ func TestDurableIsDeletedDuringReplay(t *testing.T) {
 func TestBufferedListIsReplayedOnce(t *testing.T) {
 	for audit, want := range map[bool]string{true: "1 2", false: "1 1 2"} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery, p.Audit = RecoverCount, audit }))
+			r := newRig(t, withPolicy(func(p *policy.Policy) { p.Recovery, p.Audit = policy.RecoverCount, audit }))
 			a := r.connect("a")
 			a.send(persistent(topicNamed("t.a,t.b"), "1"), nil)
 			a.send(persistent(topicNamed("t.b,u"), "2"), nil)
@@ -605,7 +606,7 @@ func TestBufferedListIsReplayedOnce(t *testing.T) {
 func TestReplayKeepsTheSelectedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			withPolicy(func(p *Policy) { p.Recovery, p.Audit = RecoverCount, true })(c)
+			withPolicy(func(p *policy.Policy) { p.Recovery, p.Audit = policy.RecoverCount, true })(c)
 			c.Virtual = forwardingTopic("in", "t.a")
 			c.Virtual.Composites = append(c.Virtual.Composites, forwardingTopic("t.a", "t.b").Composites...)
 			c.Virtual.Composites[1].ForwardOnly = false

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -212,7 +213,7 @@ func TestQueueInListRetainsNothing(t *testing.T) {
 func TestForwardedMessageIsNotRetainedByItsCompositeTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []Composite{{Destination: topicNamed("in"), Unmatched: true, Forward: []Forward{{topicNamed("vault"), "secret"}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), Unmatched: true, Forward: []policy.Forward{{topicNamed("vault"), "secret"}}}}
 		})
 		a := r.connect("")
 		a.sendRetained("in", "public", 0)
@@ -239,8 +240,8 @@ func TestScheduledMessageIsRetainedWhenDue(t *testing.T) {
 }
 
 func withRetainingComposite(c *Config) {
-	c.Virtual.Composites = []Composite{{Destination: topicNamed("in"), ForwardOnly: true,
-		Forward: []Forward{{topicNamed("out"), ""}, {topicNamed("vault"), "secret"}, {queueNamed("q"), ""}}}}
+	c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), ForwardOnly: true,
+		Forward: []policy.Forward{{topicNamed("out"), ""}, {topicNamed("vault"), "secret"}, {queueNamed("q"), ""}}}}
 }
 
 // As in ActiveMQ, a message is retained by the topics that it reaches. Later rules do not change that.
@@ -313,8 +314,8 @@ func TestRecordedTopicsAreInternal(t *testing.T) {
 }
 
 func withRetainingQueue(c *Config) {
-	c.Virtual.Composites = append(c.Virtual.Composites, Composite{Destination: queueNamed("in.topic"), ForwardOnly: true,
-		Forward: []Forward{{topicNamed("out"), "private IS NULL"}, {queueNamed("q"), ""}}})
+	c.Virtual.Composites = append(c.Virtual.Composites, policy.Composite{Destination: queueNamed("in.topic"), ForwardOnly: true,
+		Forward: []policy.Forward{{topicNamed("out"), "private IS NULL"}, {queueNamed("q"), ""}}})
 }
 
 // As in ActiveMQ, the topics that a queue forwards to retain the message.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // ActiveMQ's defaults for the subscription recovery policies.
@@ -46,8 +46,8 @@ type bufferedMessage struct {
 }
 
 // newRetroactiveBuffer returns the buffer that a topic's policy requires, or nil.
-func newRetroactiveBuffer(ms *master, d message.Destination, p *Policy) *retroactiveBuffer {
-	v := &retroactiveBuffer{count: math.MaxInt, bytes: p.pendingBytes(), now: ms.cfg.Now, memory: &ms.usage.memory}
+func newRetroactiveBuffer(ms *master, d message.Destination, p *policy.Policy) *retroactiveBuffer {
+	v := &retroactiveBuffer{count: math.MaxInt, bytes: p.MemoryLimit(), now: ms.cfg.Now, memory: &ms.usage.memory}
 	n := int(min(p.RecoverySize, math.MaxInt32))
 	or := func(fallback int) int {
 		if n > 0 {
@@ -56,13 +56,13 @@ func newRetroactiveBuffer(ms *master, d message.Destination, p *Policy) *retroac
 		return fallback
 	}
 	switch p.Recovery {
-	case RecoverLast:
+	case policy.RecoverLast:
 		v.count = 1
-	case RecoverCount:
+	case policy.RecoverCount:
 		v.count = or(defaultRecoverCount)
-	case RecoverBytes:
+	case policy.RecoverBytes:
 		v.bytes = min(v.bytes, or(defaultRecoverBytes))
-	case RecoverTimed:
+	case policy.RecoverTimed:
 		if v.maxAge = p.RecoveryTime; v.maxAge <= 0 {
 			v.maxAge = defaultRecoverTime
 		}
@@ -72,7 +72,7 @@ func newRetroactiveBuffer(ms *master, d message.Destination, p *Policy) *retroac
 	if broker.IsAdvisory(d) || d.Kind.IsTemp() {
 		return nil
 	}
-	if p.Recovery != RecoverBytes || v.bytes < or(defaultRecoverBytes) {
+	if p.Recovery != policy.RecoverBytes || v.bytes < or(defaultRecoverBytes) {
 		v.capped = func() {
 			if ms.host.ShouldLog("recovery memory") {
 				ms.cfg.Logger.Warn("Retroactive subscribers will miss earlier messages: raise memoryLimit in the topic's policyEntry", "topic", broker.Clip(d.Name))
@@ -264,8 +264,8 @@ func (s *subscription) recoverWildcards(t *topic) {
 
 // mayRecover reports whether a new durable subscription may be owed earlier messages. It does not block.
 func (s *subscription) mayRecover() bool {
-	return s.spec.Backfill || s.mayWantRetained() || s.conn.master.rules().Policies.any(func(p *Policy) bool {
-		return p.Recovery != RecoverNothing && (s.spec.Retroactive || p.AlwaysRetroactive)
+	return s.spec.Backfill || s.mayWantRetained() || s.conn.master.rules().Policies.Any(func(p *policy.Policy) bool {
+		return p.Recovery != policy.RecoverNothing && (s.spec.Retroactive || p.AlwaysRetroactive)
 	})
 }
 
@@ -293,21 +293,6 @@ func (s *subscription) bufferedFor(box *mailbox) (all []*message.Message) {
 	}
 	s.buffered = nil
 	return append(all, hidden...)
-}
-
-// recovers reports whether any policy keeps messages for retroactive subscriptions.
-func (ps *Policies) recovers() bool {
-	return ps.any(func(p *Policy) bool { return p.Recovery != RecoverNothing })
-}
-
-// mayBuffer reports whether a topic that a pattern reaches can have a retroactiveBuffer.
-func (ps *Policies) mayBuffer(pattern string) bool {
-	for i := range ps.Entries {
-		if e := &ps.Entries[i]; e.Policy.Recovery != RecoverNothing && wildcard.Overlap(e.Pattern, pattern) {
-			return true
-		}
-	}
-	return ps.Default != nil && ps.Default.Policy.Recovery != RecoverNothing
 }
 
 // recovering returns the topics that one of the names reaches and that have a retroactiveBuffer.

@@ -12,31 +12,32 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
-func withRecovery(c *clock, change func(*Policy)) func(*Config) {
+func withRecovery(c *clock, change func(*policy.Policy)) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Now = c.now
-		cfg.Policies.Default = &Entry{Policy: policyWith(change)}
+		cfg.Policies.Default = &policy.Entry{Policy: policyWith(change)}
 	}
 }
 
 func TestRetroactiveSubscriptions(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(*Policy)
+		change func(*policy.Policy)
 		want   []string
 	}{
-		{"none", func(*Policy) {}, nil},
-		{"last", func(p *Policy) { p.Recovery = RecoverLast }, []string{"5"}},
-		{"count", func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 3 }, []string{"3", "4", "5"}},
-		{"default count", func(p *Policy) { p.Recovery = RecoverCount }, []string{"1", "2", "3", "4", "5"}},
-		{"bytes", func(p *Policy) { p.Recovery, p.RecoverySize = RecoverBytes, 600 }, []string{"4", "5"}},
-		{"memory limit", func(p *Policy) { p.Recovery, p.PendingBytes = RecoverCount, 300 }, []string{"5"}},
-		{"no memory limit", func(p *Policy) { p.Recovery, p.PendingBytes = RecoverCount, 0 }, []string{"1", "2", "3", "4", "5"}},
-		{"nothing fits", func(p *Policy) { p.Recovery, p.RecoverySize = RecoverBytes, 10 }, nil},
-		{"time", func(p *Policy) { p.Recovery, p.RecoveryTime = RecoverTimed, 2*time.Second }, []string{"4", "5"}},
+		{"none", func(*policy.Policy) {}, nil},
+		{"last", func(p *policy.Policy) { p.Recovery = policy.RecoverLast }, []string{"5"}},
+		{"count", func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverCount, 3 }, []string{"3", "4", "5"}},
+		{"default count", func(p *policy.Policy) { p.Recovery = policy.RecoverCount }, []string{"1", "2", "3", "4", "5"}},
+		{"bytes", func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverBytes, 600 }, []string{"4", "5"}},
+		{"memory limit", func(p *policy.Policy) { p.Recovery, p.PendingBytes = policy.RecoverCount, 300 }, []string{"5"}},
+		{"no memory limit", func(p *policy.Policy) { p.Recovery, p.PendingBytes = policy.RecoverCount, 0 }, []string{"1", "2", "3", "4", "5"}},
+		{"nothing fits", func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverBytes, 10 }, nil},
+		{"time", func(p *policy.Policy) { p.Recovery, p.RecoveryTime = policy.RecoverTimed, 2*time.Second }, []string{"4", "5"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var clock clock
@@ -66,7 +67,7 @@ func TestRetroactiveSubscriptions(t *testing.T) {
 
 func TestRetroactiveSelectorsAndNoLocal(t *testing.T) {
 	var clock clock
-	r := newRig(t, withRecovery(&clock, func(p *Policy) { p.Recovery, p.AlwaysRetroactive = RecoverCount, true }))
+	r := newRig(t, withRecovery(&clock, func(p *policy.Policy) { p.Recovery, p.AlwaysRetroactive = policy.RecoverCount, true }))
 	a, b := r.connect("a"), r.connect("b")
 	a.send(volatileMessage(topicNamed("t"), "1"), nil)
 	b.send(volatileMessage(topicNamed("t"), "2").With("a", int32(1)), nil)
@@ -79,7 +80,7 @@ func TestRetroactiveSelectorsAndNoLocal(t *testing.T) {
 // A retroactive subscriber that joins during publishing receives each message once and in order.
 func TestRetroactiveJoinKeepsOrder(t *testing.T) {
 	var clock clock
-	r := newRig(t, withRecovery(&clock, func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 100000 }))
+	r := newRig(t, withRecovery(&clock, func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverCount, 100000 }))
 	const n = 500
 	a := r.connect("")
 	var wg sync.WaitGroup
@@ -112,7 +113,7 @@ func TestRetroactiveJoinKeepsOrder(t *testing.T) {
 func TestBufferedMessagesKeepTheirTopic(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, func(cfg *Config) {
-		cfg.Policies.Default.Policy.Recovery, cfg.Policies.Default.Policy.RecoveryTime = RecoverTimed, time.Minute
+		cfg.Policies.Default.Policy.Recovery, cfg.Policies.Default.Policy.RecoveryTime = policy.RecoverTimed, time.Minute
 	}))
 	a := r.connect("")
 	a.send(volatileMessage(topicNamed("t"), "1"), nil)
@@ -133,7 +134,7 @@ func TestBufferedMessagesKeepTheirTopic(t *testing.T) {
 
 func TestNewDurableSubscriptionIsRetroactive(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 2 })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Recovery, p.RecoverySize = policy.RecoverCount, 2 })}
 	})
 	c := r.connect("c")
 	c.sends(topicNamed("t.a"), 1, 3)
@@ -150,7 +151,7 @@ func TestNewDurableSubscriptionIsRetroactive(t *testing.T) {
 }
 
 func TestDeletedTopicReleasesItsBuffer(t *testing.T) {
-	r := newRig(t, withRecovery(new(clock), func(p *Policy) { p.Recovery = RecoverLast }))
+	r := newRig(t, withRecovery(new(clock), func(p *policy.Policy) { p.Recovery = policy.RecoverLast }))
 	r.connect("").sends(topicNamed("t"), 1, 1)
 	r.must(r.b.DeleteTopic("t"))
 	if n := r.b.current().usage.memory.Load(); n != 0 {
@@ -161,7 +162,7 @@ func TestDeletedTopicReleasesItsBuffer(t *testing.T) {
 // The name "topic://>" has one element and no wildcard, although a stored list would parse it as ">".
 func TestPrefixInADurableListRecoversNoOtherTopic(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		withRecovery(new(clock), func(p *Policy) { p.Recovery = RecoverLast })(c)
+		withRecovery(new(clock), func(p *policy.Policy) { p.Recovery = policy.RecoverLast })(c)
 		withPermissions(c)
 		p, own := c.Access().Permissions, []string{"a"}
 		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "*", Read: own, Admin: own})
@@ -178,7 +179,7 @@ func TestBackfillCopiesLargeBodiesWithinTheBudget(t *testing.T) {
 	simulate(t, "buffer", func(t *testing.T) {
 		memory := budget.New(128 << 20)
 		r := newRig(t, func(c *Config) {
-			c.Limits.Budget, c.Policies.Default = memory, &Entry{Policy: policyWith(func(p *Policy) { p.Recovery = RecoverLast })}
+			c.Limits.Budget, c.Policies.Default = memory, &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Recovery = policy.RecoverLast })}
 		})
 		a, m := r.connect("a"), persistent(topicNamed("t"), "m")
 		m.Body = make([]byte, backfillBytes)

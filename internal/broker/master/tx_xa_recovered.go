@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -87,7 +88,7 @@ func (ms *master) routeRecovered(op string, s *outgoing) {
 	for _, d := range all {
 		l := leg{to: d, from: ms.publishedIn(d, s.msg).Original}
 		if b.add(ms.ctx, op, l, ms.scheduler.c) != nil {
-			ms.notEnqueued(ReasonDestinationDeleted, l.to, nil, s.msg, from)
+			ms.notEnqueued(ledger.DestinationDeleted, l.to, nil, s.msg, from)
 		}
 	}
 	s.topics = rt.topics
@@ -156,7 +157,7 @@ func (ms *master) targetOf(id store.QueueID) *mailbox {
 func (ms *master) consumedByRecovered(t *store.Touch, out *store.Outcome) {
 	if box := ms.boxOf(t.Queue); box != nil {
 		e := &queue.Entry{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}
-		(&exit{box: box, reason: ReasonAcknowledged, entry: e}).applied(out)
+		(&exit{box: box, reason: ledger.Acknowledged, entry: e}).applied(out)
 		ms.retained.state.set(box.id, delayKey(e.Place), "")
 		box.stats.dequeued.Add(1)
 		box.gate.open()

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -365,9 +366,9 @@ func TestNewerSubscriptionSelectsOnAnyWay(t *testing.T) {
 	for _, selector := range []string{"JMSDestination = 'queue://q'", "JMSDestination = 'topic://via'"} {
 		simulate(t, selector, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Virtual.Composites = []Composite{
-					{Destination: queueNamed("q"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("via")}, {Destination: topicNamed("t")}}},
-					{Destination: topicNamed("via"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("t")}}},
+				c.Virtual.Composites = []policy.Composite{
+					{Destination: queueNamed("q"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("via")}, {Destination: topicNamed("t")}}},
+					{Destination: topicNamed("via"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("t")}}},
 				}
 			})
 			a := r.connect("a")
@@ -469,8 +470,8 @@ func TestPreparedBranchReleasesDeletedSubscriptions(t *testing.T) {
 
 // A prepared send keeps its lane if the next master has another setting for priorities.
 func TestPreparedSendKeepsItsLane(t *testing.T) {
-	policies := func(prioritized bool) Policies {
-		return defaultEntry(func(p *Policy) { p.Prioritized = prioritized }).Policies
+	policies := func(prioritized bool) policy.Set {
+		return defaultEntry(func(p *policy.Policy) { p.Prioritized = prioritized }).Policies
 	}
 	for _, spec := range []broker.Spec{{Destination: queueNamed("q")}, {Destination: topicNamed("t"), DurableName: "d"}} {
 		for _, before := range []bool{false, true} {
@@ -602,7 +603,7 @@ func TestRollbackNeedsTheSenderOrAReader(t *testing.T) {
 				q := queueNamed(strings.Replace(c.to, "t.forward", "hidden", 1))
 				r := newRig(t, func(cfg *Config) {
 					withPermissions(cfg)
-					cfg.Virtual.Composites = []Composite{{Destination: queueNamed("t.forward"), ForwardOnly: true, Forward: []Forward{{Destination: q}}}}
+					cfg.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.forward"), ForwardOnly: true, Forward: []policy.Forward{{Destination: q}}}}
 				})
 				login := func(user string) *client { return r.connectAs(broker.ConnInfo{User: user, Password: "pw"}) }
 				login("root").send(persistent(q, "first"), nil)

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/handover"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -380,7 +381,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	case broker.EndsConnection(err):
 		return willEnded
 	}
-	ms.notEnqueued(ReasonRefused, m.Destination, ms.ledgerOf(m.Destination), m, w.from)
+	ms.notEnqueued(ledger.Refused, m.Destination, ms.ledgerOf(m.Destination), m, w.from)
 	ms.cfg.Logger.Warn("Cannot publish a will", "client", broker.Clip(w.client), "destination", broker.Clip(m.Destination.String()), "error", err)
 	return willEnded
 }

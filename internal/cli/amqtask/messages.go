@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -93,7 +93,7 @@ func (t *run) queues(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 		for _, b := range beans {
-			if name := fmt.Sprint(b.attributes["Name"]); !broker.IsMigrationQueue(message.Destination{Kind: message.Queue, Name: name}) {
+			if name := fmt.Sprint(b.attributes["Name"]); !policy.IsMigrationQueue(message.Destination{Kind: message.Queue, Name: name}) {
 				all = append(all, name)
 			}
 		}

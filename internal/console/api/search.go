@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A page of a search ends after the queue at which it reaches one of these limits.
@@ -79,7 +80,7 @@ func searchMessages(c *call) (any, error) {
 	}
 	pattern := cmp.Or(c.FormValue("queues"), ">")
 	found := b.Find(func(f *master.Found) bool {
-		return f.Destination().Kind == message.Queue && master.Match(pattern, f.Destination().Name)
+		return f.Destination().Kind == message.Queue && wildcard.Match(pattern, f.Destination().Name)
 	})
 	if len(found) == 0 && first == "" && pattern != ">" {
 		return nil, fmt.Errorf("%w: no queue matches %q; * stands for one part of a name between dots, and > for the rest", model.ErrMissing, pattern)

@@ -6,7 +6,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -15,7 +17,7 @@ import (
 // traceRoutes are the routes that show what happened to messages. They require the same role as
 // browsing.
 var traceRoutes = []route{
-	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "The JMSMessageID, the message-id of an AMQP message, or a W3C trace id or traceparent."}}, nil, Trace{}, trace},
+	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "The JMSMessageID, the message-id of an AMQP message, or a W3C trace id or traceparent."}}, nil, Trace{}, traceMessage},
 	{"POST", "/trace/history", "search the events in this node's memory, as the master does for a trace", model.Monitor, nil, HistoryQuery{}, []HistoryTerm{}, traceHistory},
 	{"GET", "/reasons", "list the reasons that balances and traces use", model.Monitor, nil, nil, []ExitReason{}, exitReasons},
 	{"GET", "/subscription", "show a durable subscription", model.Monitor, subscriptionParameters, nil, Subscription{}, showSubscription},
@@ -97,7 +99,7 @@ type ExitReason struct {
 
 func exitReasons(*call) (any, error) {
 	var all []ExitReason
-	for r := range master.Reasons() {
+	for r := range ledger.Reasons() {
 		all = append(all, ExitReason{r.String(), r.Description(), r.IsExit()})
 	}
 	return all, nil
@@ -129,7 +131,7 @@ func (c *call) subscription(b *master.Broker) (*master.DestinationStats, error) 
 	return nil, fmt.Errorf("%w: client %q has no durable subscription %q", model.ErrMissing, client, name)
 }
 
-func trace(c *call) (any, error) {
+func traceMessage(c *call) (any, error) {
 	b, err := c.broker()
 	if err != nil {
 		return nil, err
@@ -146,7 +148,7 @@ func trace(c *call) (any, error) {
 	return out, nil
 }
 
-func traceOf(id string, t *master.Trace) Trace {
+func traceOf(id string, t *trace.Trace) Trace {
 	out := Trace{ID: id, Events: []TraceEvent{}, Omitted: t.Omitted, Copies: []StoredCopy{}, Contexts: []TraceContext{},
 		SearchComplete: t.SearchComplete}
 	if !t.Since.IsZero() {
@@ -205,16 +207,16 @@ func locationOf(d message.Destination, durable *store.Subscription) Location {
 	return l
 }
 
-func traceEventOf(e *master.TraceEvent) TraceEvent {
+func traceEventOf(e *trace.Event) TraceEvent {
 	out := TraceEvent{At: e.At, Kind: string(e.Kind), Location: locationOf(e.Destination, e.Durable),
 		Reason: e.Reason.String(), Description: e.Reason.Description(), Cause: e.Cause, MessageID: e.MessageID}
-	if c := e.Client; c != (master.TraceClient{}) {
+	if c := e.Client; c != (trace.Client{}) {
 		out.Client = &TraceClient{Connection: c.Connection, ClientID: c.ClientID, User: c.User, Protocol: c.Protocol, Address: c.Remote}
 	}
 	return out
 }
 
-func storedCopyOf(c *master.StoredCopy) StoredCopy {
+func storedCopyOf(c *trace.StoredCopy) StoredCopy {
 	out := StoredCopy{Location: locationOf(c.Destination, c.Durable), State: "pending", Original: c.Message.Original.String(),
 		Sent: timeFromMillis(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
 	switch {

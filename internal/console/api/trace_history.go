@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/console/forward"
 	"github.com/quorate/quorate/internal/console/model"
 )
@@ -34,7 +34,7 @@ type HistoryQuery struct {
 	Pending []PendingCopy `json:"pending,omitempty"` // from the predecessor of that term
 }
 
-// A HistoryTerm holds the selected events of one term as master. See master.TermEvents.
+// A HistoryTerm holds the selected events of one term as master. See trace.TermEvents.
 type HistoryTerm struct {
 	ID           uint64         `json:"id"`
 	Previous     uint64         `json:"previous"`
@@ -68,9 +68,9 @@ func traceHistory(c *call) (any, error) {
 }
 
 func (c *call) ownHistory(q HistoryQuery) []HistoryTerm {
-	var pending []master.PendingCopy
+	var pending []trace.PendingCopy
 	for _, p := range q.Pending {
-		pending = append(pending, master.PendingCopy(p))
+		pending = append(pending, trace.PendingCopy(p))
 	}
 	terms, node := []HistoryTerm{}, c.s.Status().Node
 	for _, t := range c.s.Traces.Search(q.IDs, q.Term, pending) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
@@ -45,7 +46,7 @@ func TestTrace(t *testing.T) {
 	u.want(200, "POST", "/queues/a/move", `{"all":true,"to":"queue://b"}`)
 	u.want(204, "POST", "/queues/b/purge", "")
 	got := u.wantTrace(id, "enqueued queue://a", "left queue://a moved", "enqueued queue://b", "left queue://b purged", "copy queue://b bin")
-	if e := got.Events[3]; e.Client == nil || e.Client.User != "ann" || e.Description != master.ReasonPurged.Description() {
+	if e := got.Events[3]; e.Client == nil || e.Client.User != "ann" || e.Description != ledger.Purged.Description() {
 		t.Errorf("the purge is %+v", e)
 	}
 	if e := got.Events[1]; e.Client == nil || e.Client.User != "ann" {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
@@ -54,7 +55,7 @@ func (f *fake) OldestMessage(_ context.Context, queue string) (master.OldestMess
 	return f.oldest[queue], nil
 }
 
-func (f *fake) exit(queue int, r master.Reason, n uint64) {
+func (f *fake) exit(queue int, r ledger.Reason, n uint64) {
 	f.queues[queue].Exits[r] += n
 	f.queues[queue].Left += n
 }
@@ -102,7 +103,7 @@ func TestPointsCombineSamples(t *testing.T) {
 		f.queues[0].Pending, f.queues[0].Consumers = 1, 2
 		if i == 10 {
 			f.queues[0].Pending, f.queues[0].Consumers, f.queues[0].Enqueued = 900, 0, 660
-			f.exit(0, master.ReasonExpired, 330)
+			f.exit(0, ledger.Expired, 330)
 		}
 		f.sample()
 	}
@@ -135,10 +136,10 @@ func TestGapsAndClockJumps(t *testing.T) {
 
 func TestCountersRestartWithTheMaster(t *testing.T) {
 	f := newFake(1)
-	f.exit(0, master.ReasonAcknowledged, 50)
+	f.exit(0, ledger.Acknowledged, 50)
 	f.sample()
 	clear(f.queues[0].Exits)
-	f.exit(0, master.ReasonAcknowledged, 5)
+	f.exit(0, ledger.Acknowledged, 5)
 	f.sample()
 	wantTail(t, f.Cluster(Ranges[0], f.now), "exitRate:acknowledged", "10 1")
 }
@@ -154,7 +155,7 @@ func TestOldestAge(t *testing.T) {
 		t.Errorf("%d lookups for two queues that no message has left", f.lookups)
 	}
 	f.oldest["q0"] = master.OldestMessage{Sent: f.now}
-	f.exit(0, master.ReasonAcknowledged, 1)
+	f.exit(0, ledger.Acknowledged, 1)
 	f.sample()
 	wantTail(t, f.Cluster(Ranges[0], f.now), oldestAge, "0 5 10 5")
 	dead, _ := f.Queue("q1", Ranges[0], f.now)
@@ -199,11 +200,11 @@ func TestBusyQueuesReplaceQuietQueues(t *testing.T) {
 		t.Fatalf("%d queues have no history", len(outside))
 	}
 	similar, backlog, traffic := &f.queues[outside[0]], &f.queues[outside[1]], &f.queues[outside[2]]
-	f.exit(outside[2], master.ReasonAcknowledged, 5)
+	f.exit(outside[2], ledger.Acknowledged, 5)
 	f.sample()
 	similar.Pending, backlog.Pending = 15, 1000
 	for range 2 {
-		f.exit(outside[2], master.ReasonAcknowledged, 500)
+		f.exit(outside[2], ledger.Acknowledged, 500)
 		f.sample()
 	}
 	if f.has(similar.Queue) || !f.has(backlog.Queue) {
@@ -235,7 +236,7 @@ func TestMemoryBound(t *testing.T) {
 		atLeast                    int // queues with a history
 	}{
 		{"100,000 busy queues", 100_000, 1, 0, MaxQueues},
-		{"every exit reason", 5000, int(master.ReasonSpillLost), 0, 350},
+		{"every exit reason", 5000, int(ledger.SpillLost), 0, 350},
 		{"longest names", 2000, 1, 16 << 10, 650},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -248,7 +249,7 @@ func TestMemoryBound(t *testing.T) {
 				for i := range f.queues {
 					f.queues[i].Pending, f.queues[i].Enqueued = uint64((i+round*c.queues/4)%c.queues)<<(2*round), 1
 					for r := range c.reasons {
-						f.exit(i, master.Reason(r+1), 1)
+						f.exit(i, ledger.Reason(r+1), 1)
 					}
 				}
 				f.sample()

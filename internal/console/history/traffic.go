@@ -3,13 +3,14 @@ package history
 import (
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 )
 
-// exitKeys holds the key of each exit reason, indexed by master.Reason.
+// exitKeys holds the key of each exit reason, indexed by ledger.Reason.
 var exitKeys = func() []string {
 	keys := []string{""}
-	for r := range master.Reasons() {
+	for r := range ledger.Reasons() {
 		keys = append(keys, exitRate+":"+r.String())
 	}
 	return keys

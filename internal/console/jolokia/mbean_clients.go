@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -181,7 +182,7 @@ func (v *view) subscriptionsOf(d *master.DestinationStats) []name {
 	v.subscriptions()
 	out := []name{}
 	for _, s := range slices.Concat(v.lists.subscribersTo[d.Destination], v.lists.subscribersTo[message.Destination{}]) {
-		if to := s.to(); to.Kind == d.Destination.Kind && master.Match(to.Name, d.Destination.Name) {
+		if to := s.to(); to.Kind == d.Destination.Kind && wildcard.Match(to.Name, d.Destination.Name) {
 			out = append(out, v.subscriptionName(s))
 		}
 	}
@@ -314,11 +315,11 @@ var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.Subscription
 	durableOp("cursorSize", kindInt, "Returns the number of pending messages, including those in flight.", func(_ *view, d stats) (any, error) { return d.Pending, nil }),
 	{"isMatchingQueue", []argument{{"queueName", kindText}}, kindBool, "Reports whether the subscription matches a queue.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
-		return to.Kind == message.Queue && master.Match(to.Name, stringArg(args[0])), nil
+		return to.Kind == message.Queue && wildcard.Match(to.Name, stringArg(args[0])), nil
 	}},
 	{"isMatchingTopic", []argument{{"topicName", kindText}}, kindBool, "Reports whether the subscription matches a topic.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
-		return to.Kind == message.Topic && master.Match(to.Name, stringArg(args[0])), nil
+		return to.Kind == message.Topic && wildcard.Match(to.Name, stringArg(args[0])), nil
 	}},
 }}
 

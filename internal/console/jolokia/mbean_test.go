@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/console/jolokia"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -229,7 +230,7 @@ func TestRemoveDestinationInUse(t *testing.T) {
 }
 
 func TestRemoveByAnUnconvertedNameFails(t *testing.T) {
-	_, ask := openWith(t, master.Config{Name: "localhost", Virtual: master.Virtual{PathSeparators: "/"}})
+	_, ask := openWith(t, master.Config{Name: "localhost", Virtual: policy.Virtual{PathSeparators: "/"}})
 	ask("/exec/" + bean + "/addQueue/a!/b")
 	if status, _ := ask("/exec/" + bean + "/removeQueue/a!/b"); status != 400 {
 		t.Errorf("status %d, although the queue a.b remains", status)

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 )
 
@@ -12,15 +13,15 @@ import (
 // before.
 func (p *page) totals(b *master.Broker) {
 	totals := b.Totals()
-	var exits, others []master.Reason
-	for r := range master.Reasons() {
+	var exits, others []ledger.Reason
+	for r := range ledger.Reasons() {
 		if r.IsExit() {
 			exits = append(exits, r)
 		} else {
 			others = append(others, r)
 		}
 	}
-	count := func(r *master.Reason) (labelSet, float64) {
+	count := func(r *ledger.Reason) (labelSet, float64) {
 		return labels("reason", r.String()), float64(totals.Count(*r))
 	}
 	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became master, by reason.", exits, count)
@@ -42,7 +43,7 @@ func (p *page) limit(prefix string, list []*master.DestinationStats, maxObjects 
 // A labelledBalance is the balance of one destination with the labels of its series.
 type labelledBalance struct {
 	labels labelSet
-	*master.Balance
+	*ledger.Balance
 }
 
 // balances writes the balance of each destination.
@@ -57,12 +58,12 @@ func (p *page) balances(prefix string, list []*master.DestinationStats) {
 		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Pending) })
 	each(p, prefix+"balance_unaccounted", "Enqueued messages minus pending messages and all exits. It is 0 while no message moves.", all,
 		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Unaccounted()) })
-	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, master.Balance.Exits)
-	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, master.Balance.NotEnqueued)
+	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, ledger.Balance.Exits)
+	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, ledger.Balance.NotEnqueued)
 }
 
 // byReason writes a series for each destination and each reason that has occurred there.
-func (p *page) byReason(name, help string, all []labelledBalance, counts func(master.Balance) iter.Seq2[master.Reason, uint64]) {
+func (p *page) byReason(name, help string, all []labelledBalance, counts func(ledger.Balance) iter.Seq2[ledger.Reason, uint64]) {
 	var samples []sample
 	for _, b := range all {
 		for reason, n := range counts(*b.Balance) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 )
@@ -41,7 +41,7 @@ func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 	if !exists {
 		return nil, fmt.Errorf("%w: queue %q does not exist", ErrMissing, name)
 	}
-	if broker.IsMigrationQueue(d.Destination) {
+	if policy.IsMigrationQueue(d.Destination) {
 		return []Reason{{Code: "internal", Text: "the queue holds the records of quorate import or quorate migrate, and needs no consumer"}}, nil
 	}
 	q := diagnosis{m: m, b: b, name: name, d: d, consumers: b.ConsumersOf(d.Destination)}

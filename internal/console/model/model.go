@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -64,8 +65,8 @@ type Connector struct {
 // Model provides the management data of one node. It is safe for concurrent use.
 type Model struct {
 	Node
-	Dial   forward.Dial        // nil outside a cluster; must be set before the first request
-	Traces master.TraceHistory // of this node's terms as master
+	Dial   forward.Dial  // nil outside a cluster; must be set before the first request
+	Traces trace.History // of this node's terms as master
 
 	requests requestIDs
 	now      func() time.Time

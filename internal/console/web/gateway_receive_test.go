@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -166,7 +167,7 @@ func TestBlockedSendEndsWithItsClient(t *testing.T) {
 	for _, ofBroker := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var cfg master.Config
-			cfg.Policies.Default = &master.Entry{Policy: master.DefaultPolicy()}
+			cfg.Policies.Default = &policy.Entry{Policy: policy.Default()}
 			cfg.Policies.Default.Policy.QueueMessages = 1
 			st := station.New(t, cfg)
 			st.Send(t, "full", "text")
@@ -357,9 +358,9 @@ func TestResponseHasTheRedeliveredFlag(t *testing.T) {
 func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
 	for _, client := range []string{"", "c"} {
 		synctest.Test(t, func(t *testing.T) {
-			p := master.DefaultPolicy()
+			p := policy.Default()
 			p.AllExclusive = true
-			st := station.New(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}})
+			st := station.New(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}})
 			g := newGateway(func() []webaccess.PathSpec { return nil }, nil)
 			st.Send(t, "q", "1")
 			st.Send(t, "q", "2")
@@ -397,18 +398,18 @@ func TestStalledAnswerDelaysOtherRequestsOnce(t *testing.T) {
 }
 
 func TestTopicReaderHasThePrefetchOfItsPolicy(t *testing.T) {
-	for name, change := range map[string]func(*master.Policy){
-		"constant": func(p *master.Policy) { p.PendingLimit = 2 },
-		"rate":     func(p *master.Policy) { p.PendingRate = 2 },
-		"abort": func(p *master.Policy) {
+	for name, change := range map[string]func(*policy.Policy){
+		"constant": func(p *policy.Policy) { p.PendingLimit = 2 },
+		"rate":     func(p *policy.Policy) { p.PendingRate = 2 },
+		"abort": func(p *policy.Policy) {
 			p.Slow.Abort, p.Slow.CheckPeriod, p.Slow.MaxDuration = true, time.Second, time.Second
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := master.DefaultPolicy()
+			p := policy.Default()
 			change(&p)
 			t.Log(name)
-			want := topicClient(t, station.New(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}}))
+			want := topicClient(t, station.New(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}}))
 			want("", "GET", "", 204, "")
 			for i := range 10 {
 				want("", "POST", fmt.Sprint("body=", i), 200, "")

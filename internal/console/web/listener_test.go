@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
@@ -19,7 +20,7 @@ import (
 // previous one. The channel is closed when the server has closed the connection.
 func pipeTo(t *testing.T, texts ...string) (net.Conn, chan struct{}) {
 	var cfg master.Config
-	cfg.Policies.Default = &master.Entry{Policy: master.DefaultPolicy()}
+	cfg.Policies.Default = &policy.Entry{Policy: policy.Default()}
 	cfg.Policies.Default.Policy.QueueMessages = 1
 	st := station.New(t, cfg)
 	st.Send(t, "full", "text")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/station"
@@ -40,7 +41,7 @@ func TestIndependentRestrictionsCoverEverySpelling(t *testing.T) {
 
 // usePathSeparator replaces the broker with one that has a path separator and no logins.
 func (s *restricted) usePathSeparator(t *testing.T, separator string) {
-	s.Station = station.New(t, master.Config{Name: "localhost", Virtual: master.Virtual{PathSeparators: separator}})
+	s.Station = station.New(t, master.Config{Name: "localhost", Virtual: policy.Virtual{PathSeparators: separator}})
 	server := web.New(web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: s.slaveConfig.Policy,
 		Realm: s.slaveConfig.Realm, Guard: func() *access.Guard { return nil }})
 	s.servers[0] = server

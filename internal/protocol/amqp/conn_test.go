@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -19,10 +20,10 @@ var withoutSASL = Options{WithoutSASL: true}
 
 // limited returns policies under which the queue "narrow" holds n messages and then blocks
 // producers.
-func limited(n int64) master.Policies {
-	p := master.DefaultPolicy()
+func limited(n int64) policy.Set {
+	p := policy.Default()
 	p.QueueMessages = n
-	return master.Policies{Entries: []master.Entry{{Pattern: "narrow", Policy: p}}}
+	return policy.Set{Entries: []policy.Entry{{Pattern: "narrow", Policy: p}}}
 }
 
 // TestCredit checks that a consumer receives exactly as many messages as it has credit for [AMQP

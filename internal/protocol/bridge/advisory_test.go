@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -36,8 +37,8 @@ func TestBridgeAdvisories(t *testing.T) {
 // The advisory precedes all clients, so only a composite topic can keep it.
 func TestMasterAdvisory(t *testing.T) {
 	t.Parallel()
-	s := startWith(t, master.Config{Name: "near", Virtual: master.Virtual{Composites: []master.Composite{
-		{Destination: topics("ActiveMQ.Advisory.MasterBroker")[0], Forward: []master.Forward{{Destination: queue("q")}}},
+	s := startWith(t, master.Config{Name: "near", Virtual: policy.Virtual{Composites: []policy.Composite{
+		{Destination: topics("ActiveMQ.Advisory.MasterBroker")[0], Forward: []policy.Forward{{Destination: queue("q")}}},
 	}}}, 0)
 	if d := s.receive(s.consume(s.client(), client.Spec{Destination: "/queue/q"}), ""); d.Header("originBrokerName") != "near" {
 		t.Errorf("got %+v, want an advisory of the broker near", d)

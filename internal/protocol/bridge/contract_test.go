@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -228,9 +229,9 @@ func TestOrderAtAFullTarget(t *testing.T) {
 		for _, fetched := range []bool{false, true} {
 			t.Run(fmt.Sprint(spec.Destination, " fetched ", fetched), func(t *testing.T) {
 				t.Parallel()
-				cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 200 * time.Millisecond}}, master.DefaultPolicy()
+				cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 200 * time.Millisecond}}, policy.Default()
 				p.QueueMessages = 10
-				cfg.Policies.Entries = []master.Entry{{Pattern: "d", Policy: p}}
+				cfg.Policies.Entries = []policy.Entry{{Pattern: "d", Policy: p}}
 				l := link{start(t, "source"), startWith(t, cfg, 0), fetched}
 				sub := l.target.consume(l.target.client(func(o *client.Options) { o.ClientID = "ann" }), spec)
 				if spec.Durable != "" {
@@ -252,9 +253,9 @@ func TestFullQueueDelaysNoOtherDestination(t *testing.T) {
 	for _, fetched := range []bool{false, true} {
 		t.Run(fmt.Sprint("fetched ", fetched), func(t *testing.T) {
 			t.Parallel()
-			cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 2 * timeout}}, master.DefaultPolicy()
+			cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 2 * timeout}}, policy.Default()
 			p.QueueMessages = 10
-			cfg.Policies.Entries = []master.Entry{{Pattern: "full", Policy: p}}
+			cfg.Policies.Entries = []policy.Entry{{Pattern: "full", Policy: p}}
 			l := link{start(t, "source"), startWith(t, cfg, 0), fetched}
 			full := l.target.consume(l.target.client(), client.Spec{Destination: "/queue/full"})
 			others := map[string]*client.Subscription{
@@ -334,9 +335,9 @@ func (b *Bridge) lastFlow() *flow {
 // A non-durable subscription gets the retroactive buffer at each reconnect.
 func TestRetroactiveMessageOfANonDurableSubscriptionIsFlagged(t *testing.T) {
 	t.Parallel()
-	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
-	p.Recovery, p.RecoverySize = master.RecoverCount, 2
-	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
+	cfg, p := master.Config{Name: "source"}, policy.Default()
+	p.Recovery, p.RecoverySize = policy.RecoverCount, 2
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "t", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/t", Headers: headers("activemq.retroactive", "true")})
 	l.outage("t", []string{"earlier"})

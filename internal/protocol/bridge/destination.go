@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 var kinds = map[wire.Type]message.Kind{wire.TypeQueue: message.Queue, wire.TypeTopic: message.Topic, wire.TypeTempQueue: message.TempQueue, wire.TypeTempTopic: message.TempTopic}
@@ -36,5 +36,5 @@ func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") 
 
 // firstMatch returns the index of the first pattern that matches a destination, or -1.
 func firstMatch(patterns []message.Destination, d message.Destination) int {
-	return slices.IndexFunc(patterns, func(p message.Destination) bool { return p.Kind == d.Kind && master.Match(p.Name, d.Name) })
+	return slices.IndexFunc(patterns, func(p message.Destination) bool { return p.Kind == d.Kind && wildcard.Match(p.Name, d.Name) })
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -76,7 +75,7 @@ func (t *table) forced(dest wire.Destination) bool {
 	}
 	for _, list := range [][]message.Destination{t.terms.Included, t.terms.Static} {
 		for _, entry := range list {
-			if entry.Kind != message.Topic || !master.Match(entry.Name, dest.Name) {
+			if entry.Kind != message.Topic || !wildcard.Match(entry.Name, dest.Name) {
 				continue
 			}
 			if forced := slices.Contains(t.terms.ForceDurable, entry); forced || !wildcard.IsPattern(dest.Name) || wildcard.Includes(entry.Name, dest.Name) {

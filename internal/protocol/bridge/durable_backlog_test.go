@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -186,9 +187,9 @@ func TestOwedMessagesKeepTheirOrderInAReplacement(t *testing.T) {
 // The whole backlog is in flight, so the source reports an empty subscription.
 func TestReplacementWaitsForAFullTarget(t *testing.T) {
 	t.Parallel()
-	cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 5 * probeInterval}}, master.DefaultPolicy()
+	cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: 5 * probeInterval}}, policy.Default()
 	p.QueueMessages = 10
-	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "t", Policy: p}}
 	l := link{start(t, "source"), startWith(t, cfg, 0), false}
 	sub := l.target.resume("ann", "t")
 	l.up()
@@ -204,15 +205,15 @@ func TestReplacementWaitsForAFullTarget(t *testing.T) {
 // After an outage, each broker of a mesh has a full subscription for every other one, which the arriving messages match too.
 func TestFullSubscriptionsInAllDirections(t *testing.T) {
 	t.Parallel()
-	for name, overflow := range map[string]master.Overflow{"block": master.DefaultPolicy().Overflow, "drop": master.OverflowDropOldest} {
+	for name, overflow := range map[string]policy.Overflow{"block": policy.Default().Overflow, "drop": policy.OverflowDropOldest} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := master.DefaultPolicy()
+			p := policy.Default()
 			p.QueueMessages, p.Overflow = 3, overflow
 			var all []*testBroker
 			for _, name := range []string{"east_inbound", "east", "west"} {
 				cfg := master.Config{Name: name, Limits: master.Limits{SendTimeout: probeInterval}}
-				cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
+				cfg.Policies.Entries = []policy.Entry{{Pattern: "t", Policy: p}}
 				all = append(all, startWith(t, cfg, 0))
 			}
 			connect := func() {
@@ -292,9 +293,9 @@ func TestScopeSurvivesASourceWithoutCluster(t *testing.T) {
 // Each new subscription gets the retroactive buffer again, and the target may have forgotten the first copies.
 func TestRetroactiveMessageOfANewSubscriptionIsFlagged(t *testing.T) {
 	t.Parallel()
-	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
-	p.AlwaysRetroactive, p.Recovery, p.RecoverySize = true, master.RecoverCount, 2
-	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
+	cfg, p := master.Config{Name: "source"}, policy.Default()
+	p.AlwaysRetroactive, p.Recovery, p.RecoverySize = true, policy.RecoverCount, 2
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "t", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	sub := l.target.resume("ann", "t")
 	l.outage("t", []string{"earlier"})
@@ -312,9 +313,9 @@ func TestOwedMessageOfAnUndoneChange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachDirection(t, func(t *testing.T, l link) {
-				cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: probeInterval}}, master.DefaultPolicy()
+				cfg, p := master.Config{Name: "target", Limits: master.Limits{SendTimeout: probeInterval}}, policy.Default()
 				p.QueueMessages = 1
-				cfg.Policies.Entries = []master.Entry{{Pattern: "t.>", Policy: p}}
+				cfg.Policies.Entries = []policy.Entry{{Pattern: "t.>", Policy: p}}
 				l.target = startWith(t, cfg, 0)
 				wide := func(t *Terms) { twoHops(t); t.Excluded, t.Prefetch = topics("t.never"), 1 }
 				first, sub := start(t, "first"), l.target.resume("ann", "t.>")
@@ -405,8 +406,8 @@ func TestUnrecordedOmissionsAreLogged(t *testing.T) {
 // A routed message keeps its topic after the rule is removed.
 func TestOwedMessageOfARemovedRoute(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		to := []master.Forward{{Destination: topics("t.a")[0]}}
-		l.source = startWith(t, master.Config{Name: "source", Virtual: master.Virtual{Composites: []master.Composite{
+		to := []policy.Forward{{Destination: topics("t.a")[0]}}
+		l.source = startWith(t, master.Config{Name: "source", Virtual: policy.Virtual{Composites: []policy.Composite{
 			{Destination: topics("x")[0], Forward: to}, {Destination: queue("q"), Forward: to}}}}, 0)
 		sub := l.target.resume("ann", "t.>")
 		l.up()
@@ -424,9 +425,9 @@ func TestOwedMessageOfARemovedRoute(t *testing.T) {
 
 func TestOversizedRetroactiveBufferBlocksNoBridge(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
-		p.AlwaysRetroactive, p.Recovery, p.RecoverySize, p.QueueMessages = true, master.RecoverCount, 3, 2
-		cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
+		cfg, p := master.Config{Name: "source"}, policy.Default()
+		p.AlwaysRetroactive, p.Recovery, p.RecoverySize, p.QueueMessages = true, policy.RecoverCount, 3, 2
+		cfg.Policies.Entries = []policy.Entry{{Pattern: "t", Policy: p}}
 		l.source = startWith(t, cfg, 0)
 		sub := l.target.resume("ann", "t")
 		l.outage("t", numbers(1, 3))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -150,11 +151,11 @@ func TestSubscriptionOfAReplacedDuplexConnectorIsReported(t *testing.T) {
 
 // A message that waits for a redelivery or for space cannot be pulled, but its subscription is not empty.
 func TestExcludedBacklogIsDeadLetteredBeforeTheDeletion(t *testing.T) {
-	limited := master.DefaultPolicy()
+	limited := policy.Default()
 	limited.QueueMessages = 1
-	for name, policies := range map[string]master.Policies{
-		"redelivery delay":       {DefaultRedelivery: &master.Redelivery{Max: 1, Delay: time.Hour}},
-		"full dead letter queue": {Entries: []master.Entry{{Pattern: "ActiveMQ.DLQ", Policy: limited}}},
+	for name, policies := range map[string]policy.Set{
+		"redelivery delay":       {DefaultRedelivery: &policy.Redelivery{Max: 1, Delay: time.Hour}},
+		"full dead letter queue": {Entries: []policy.Entry{{Pattern: "ActiveMQ.DLQ", Policy: limited}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := startWith(t, master.Config{Name: "a", Policies: policies}, 0), start(t, "b")
@@ -226,9 +227,9 @@ func TestPreparedSendSurvivesAReplacedSubscription(t *testing.T) {
 func TestBacklogSurvivesADispatchDelay(t *testing.T) {
 	for _, change := range []string{"renamed connector", "wider subscriber"} {
 		t.Run(change, func(t *testing.T) {
-			p := master.DefaultPolicy()
+			p := policy.Default()
 			p.ConsumersBeforeDispatch, p.TimeBeforeDispatch = 2, 2*time.Second
-			a, b := startWith(t, master.Config{Name: "a", Policies: master.Policies{Default: &master.Entry{Policy: p}}}, 0), start(t, "b")
+			a, b := startWith(t, master.Config{Name: "a", Policies: policy.Set{Default: &policy.Entry{Policy: p}}}, 0), start(t, "b")
 			sub := b.resume("s", "news.x")
 			a.network.Update([]Connector{connector(b)})
 			a.awaitBridgeTopics("news.x")

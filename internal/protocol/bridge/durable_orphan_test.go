@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -64,9 +65,9 @@ func TestOrphansBehindAWitness(t *testing.T) {
 // vanishInFlight makes a message wait for space at the target while its subscriber vanishes. The target will store it
 // for a bridge back to the source. If overlapping is set, a wider non-durable subscription forwards the message first.
 func (l *link) vanishInFlight(overlapping bool) {
-	cfg, p := master.Config{Name: "target"}, master.DefaultPolicy()
+	cfg, p := master.Config{Name: "target"}, policy.Default()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []master.Entry{{Pattern: "t", Policy: p}}
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "t", Policy: p}}
 	l.target = startWith(l.source.t, cfg, 0)
 	l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName})
 	l.target.sendNames("t")

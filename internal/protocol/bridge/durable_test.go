@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
@@ -448,7 +449,7 @@ func TestSkippedMessagesAreCounted(t *testing.T) {
 	far.send(far.client(), "/topic/t.local", numbers(1, 3)...)
 	far.await("three skipped messages", func() bool {
 		return slices.ContainsFunc(far.Broker.Destinations(), func(d master.DestinationStats) bool {
-			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(master.ReasonSkipped) == 3
+			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(ledger.Skipped) == 3
 		})
 	})
 	near.await("three forwarded messages", func() bool { return near.network.Bridges()[0].Forwarded == 3 })

@@ -7,22 +7,24 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A bridge's wildcard subscription forwards each copy of a message to the topic that the copy was
 // routed to, not to the destination that the producer named.
 func TestFanOutToWildcardSubscription(t *testing.T) {
 	t.Parallel()
-	to := func(name, selector string) master.Forward {
-		return master.Forward{Destination: topics(name)[0], Selector: selector}
+	to := func(name, selector string) policy.Forward {
+		return policy.Forward{Destination: topics(name)[0], Selector: selector}
 	}
-	near, far := startWith(t, master.Config{Name: "near", Virtual: master.Virtual{
-		Mirror: &master.Mirror{Prefix: "w.mirror.", Stage: -1},
-		Composites: []master.Composite{
-			{Destination: queue("in"), ForwardOnly: true, Forward: []master.Forward{to("w.a", ""), to("w.b", "x = 1")}},
-			{Destination: topics("w.all")[0], Forward: []master.Forward{to("w.b", "")}},
+	near, far := startWith(t, master.Config{Name: "near", Virtual: policy.Virtual{
+		Mirror: &policy.Mirror{Prefix: "w.mirror.", Stage: -1},
+		Composites: []policy.Composite{
+			{Destination: queue("in"), ForwardOnly: true, Forward: []policy.Forward{to("w.a", ""), to("w.b", "x = 1")}},
+			{Destination: topics("w.all")[0], Forward: []policy.Forward{to("w.b", "")}},
 		},
 	}}, 0), start(t, "far")
 	near.subscribe("local", "w.>", wire.ConsumerInfo{})
@@ -50,11 +52,11 @@ func TestFanOutToWildcardSubscription(t *testing.T) {
 // The copies for two topics share one key. Both arrive after the next broker has merged them.
 func TestMergedTopicsAreForwarded(t *testing.T) {
 	t.Parallel()
-	merge := func(name string) master.Composite {
-		return master.Composite{Destination: topics(name)[0], ForwardOnly: true, Forward: []master.Forward{{Destination: queue("q")}}}
+	merge := func(name string) policy.Composite {
+		return policy.Composite{Destination: topics(name)[0], ForwardOnly: true, Forward: []policy.Forward{{Destination: queue("q")}}}
 	}
 	a, c := start(t, "a"), start(t, "c")
-	b := startWith(t, master.Config{Name: "b", Virtual: master.Virtual{Composites: []master.Composite{merge("x"), merge("y")}}}, 0)
+	b := startWith(t, master.Config{Name: "b", Virtual: policy.Virtual{Composites: []policy.Composite{merge("x"), merge("y")}}}, 0)
 	a.connect(b, func(t *Terms) { t.Static = topics("x", "y") })
 	a.awaitConsumers("topic://x", 1)
 	a.awaitConsumers("topic://y", 1)
@@ -76,8 +78,8 @@ func TestMovedCopiesOfTwoBrokersAreForwarded(t *testing.T) {
 		central := start(t, "central")
 		sub := central.consume(central.client(), client.Spec{Destination: "/queue/failed"})
 		for _, name := range []string{"east", "west"} {
-			rule := master.Composite{Destination: sent, Forward: []master.Forward{{Destination: queue("q")}}}
-			s := startWith(t, master.Config{Name: name, Virtual: master.Virtual{Composites: []master.Composite{rule}}}, 0)
+			rule := policy.Composite{Destination: sent, Forward: []policy.Forward{{Destination: queue("q")}}}
+			s := startWith(t, master.Config{Name: name, Virtual: policy.Virtual{Composites: []policy.Composite{rule}}}, 0)
 			m := &message.Message{ID: "ID:app:1:1:1:1", Destination: sent, Persistent: true, Format: message.Text, Body: []byte("m")}
 			if _, err := s.Broker.Post(s.ctx(), m.With(message.BrokerPath, "[hub]")); err != nil {
 				t.Fatal(err)
@@ -109,7 +111,9 @@ func TestSendToWildcardIsForwardedOnce(t *testing.T) {
 	near.post(topics("w.a")[0], "", "a")
 	far.receive(a, "all", "all", "a")
 	near.await("all acknowledgements", func() bool {
-		return !slices.ContainsFunc(near.Broker.Destinations(), func(d master.DestinationStats) bool { return master.Match("w.>", d.Destination.Name) && d.InFlight > 0 })
+		return !slices.ContainsFunc(near.Broker.Destinations(), func(d master.DestinationStats) bool {
+			return wildcard.Match("w.>", d.Destination.Name) && d.InFlight > 0
+		})
 	})
 	if n := near.network.Bridges()[0].Forwarded; n != 4 {
 		t.Errorf("forwarded %d messages, want 4", n)
@@ -119,8 +123,8 @@ func TestSendToWildcardIsForwardedOnce(t *testing.T) {
 // A target may accept a topic and refuse a wildcard, because of its permissions or rules.
 func TestRefusedWildcardDoesNotBlockItsTopics(t *testing.T) {
 	t.Parallel()
-	invalid := master.Composite{Destination: topics("w.b")[0], Forward: []master.Forward{{Destination: queue(",")}}}
-	near, far := start(t, "near"), startWith(t, master.Config{Name: "far", Virtual: master.Virtual{Composites: []master.Composite{invalid}}}, 0)
+	invalid := policy.Composite{Destination: topics("w.b")[0], Forward: []policy.Forward{{Destination: queue(",")}}}
+	near, far := start(t, "near"), startWith(t, master.Config{Name: "far", Virtual: policy.Virtual{Composites: []policy.Composite{invalid}}}, 0)
 	far.subscribe("a", "w.a", wire.ConsumerInfo{})
 	near.connect(far)
 	near.awaitBridgeTopics("w.a")
@@ -202,7 +206,7 @@ func TestRestrict(t *testing.T) {
 // The demand for one queue also fetches the wildcard queues that stand for it.
 func TestRefusedWildcardDoesNotBlockItsQueues(t *testing.T) {
 	t.Parallel()
-	near, far := start(t, "near"), startWith(t, master.Config{Name: "far", Virtual: master.Virtual{Mirror: &master.Mirror{Postfix: "-audit"}}}, 0)
+	near, far := start(t, "near"), startWith(t, master.Config{Name: "far", Virtual: policy.Virtual{Mirror: &policy.Mirror{Postfix: "-audit"}}}, 0)
 	c := near.client()
 	near.send(c, "/queue/w.*", "refused")
 	near.connect(far)
@@ -214,7 +218,7 @@ func TestRefusedWildcardDoesNotBlockItsQueues(t *testing.T) {
 
 func TestBridgeSetsNoOriginalDestination(t *testing.T) {
 	t.Parallel()
-	near, far := startWith(t, master.Config{Name: "near", Virtual: master.Virtual{Topics: []master.VirtualTopic{{Name: "v", Prefix: "C.*."}}}}, 0), start(t, "far")
+	near, far := startWith(t, master.Config{Name: "near", Virtual: policy.Virtual{Topics: []policy.VirtualTopic{{Name: "v", Prefix: "C.*."}}}}, 0), start(t, "far")
 	near.connect(far)
 	a, b := far.consume(far.client(), client.Spec{Destination: "/queue/C.A.v"}), far.consume(far.client(), client.Spec{Destination: "/queue/C.B.v"})
 	near.awaitConsumers("queue://C.A.v", 1)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -55,7 +56,7 @@ func (t *Terms) permits(d message.Destination) bool {
 	switch {
 	case d.Kind.IsTemp():
 		return t.Temporary
-	case t.excludes(d), broker.IsMigrationQueue(d), broker.IsRequest(d):
+	case t.excludes(d), policy.IsMigrationQueue(d), broker.IsRequest(d):
 		return false
 	}
 	return len(t.Included) == 0 || t.lists(d)

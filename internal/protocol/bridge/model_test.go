@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/memnet"
@@ -114,8 +115,8 @@ func newModel(t *testing.T, n uint64) *model {
 		m.limit = 1 + m.rand.IntN(5)
 	}
 	m.from = m.start(master.Config{Name: "source", Limits: master.Limits{Quotas: &limits.Quotas{UserSubscriptions: limits.PerUser{Default: m.limit}}}})
-	m.to = m.start(master.Config{Name: "target", Virtual: master.Virtual{ConsumerDemand: true,
-		Composites: []master.Composite{{Destination: topics(m.virtual)[0], Forward: []master.Forward{{Destination: queue("q")}}}}}})
+	m.to = m.start(master.Config{Name: "target", Virtual: policy.Virtual{ConsumerDemand: true,
+		Composites: []policy.Composite{{Destination: topics(m.virtual)[0], Forward: []policy.Forward{{Destination: queue("q")}}}}}})
 	m.link = link{m.from.testBroker, m.to.testBroker, m.oneIn(2)}
 	m.terms = *connector(m.target, asNet).Terms
 	c := &m.terms

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -402,9 +403,9 @@ func TestWildcardFetchesPermittedQueues(t *testing.T) {
 // The same holds for the virtual destinations that feed those queues.
 func TestWildcardFetchesPermittedVirtualDestinations(t *testing.T) {
 	t.Parallel()
-	virtual := master.Virtual{ConsumerDemand: true}
+	virtual := policy.Virtual{ConsumerDemand: true}
 	for _, name := range []string{"a", "b"} {
-		virtual.Composites = append(virtual.Composites, master.Composite{Destination: queue("to-" + name), Forward: []master.Forward{{Destination: queue(name + ".orders")}}, ForwardOnly: true})
+		virtual.Composites = append(virtual.Composites, policy.Composite{Destination: queue("to-" + name), Forward: []policy.Forward{{Destination: queue(name + ".orders")}}, ForwardOnly: true})
 	}
 	near, far := start(t, "near"), new(guardedBroker)
 	far.guard.Store(guardFor([]string{"a.>"}))
@@ -442,7 +443,7 @@ func TestReaderOfACompositeSuppressesNoMessage(t *testing.T) {
 	t.Parallel()
 	guard := guardFor([]string{">"})
 	source, target := start(t, "source"), startWith(t, master.Config{Name: "target", Access: func() *access.Guard { return guard },
-		Virtual: master.Virtual{Composites: []master.Composite{{Destination: queue("hr.in"), Forward: []master.Forward{{Destination: queue("secret")}}, ForwardOnly: true}}}}, 0)
+		Virtual: policy.Virtual{Composites: []policy.Composite{{Destination: queue("hr.in"), Forward: []policy.Forward{{Destination: queue("secret")}}, ForwardOnly: true}}}}, 0)
 	sub := target.consume(target.app(""), client.Spec{Destination: "/queue/secret"})
 	victim, err := source.loginAsHR(wire.ConnectionInfo{}, nil)
 	if err != nil {
@@ -606,8 +607,8 @@ func TestRequestInAListIsNotForwarded(t *testing.T) {
 // The permission for t.in.* allows the topic "t.in.> ", but not the wildcard t.in.>.
 func TestListedTopicWithTrailingSpace(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		l.source = startWith(t, master.Config{Name: "source", Virtual: master.Virtual{Composites: []master.Composite{
-			{Destination: topics("t.in.*")[0], Forward: []master.Forward{{Destination: topics("t.audit")[0]}}}}}}, 0)
+		l.source = startWith(t, master.Config{Name: "source", Virtual: policy.Virtual{Composites: []policy.Composite{
+			{Destination: topics("t.in.*")[0], Forward: []policy.Forward{{Destination: topics("t.audit")[0]}}}}}}, 0)
 		l.target.resume("ann", "t.>")
 		l.up()
 		l.source.awaitBridgeTopics("t.>")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -83,10 +84,10 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 	for _, allExclusive := range []bool{false, true} {
 		t.Run(fmt.Sprint("all exclusive ", allExclusive), func(t *testing.T) {
 			t.Parallel()
-			p := master.DefaultPolicy()
+			p := policy.Default()
 			p.AllExclusive, p.Replay, p.UseConsumerPriority = allExclusive, true, false
 			node := func(name string) *testBroker {
-				return startWith(t, master.Config{Name: name, Policies: master.Policies{Entries: []master.Entry{{Pattern: "q", Policy: p}}}}, 0)
+				return startWith(t, master.Config{Name: name, Policies: policy.Set{Entries: []policy.Entry{{Pattern: "q", Policy: p}}}}, 0)
 			}
 			a, b, c := node("a"), node("b"), node("c")
 			remote := c.consume(c.client(), client.Spec{Destination: "/queue/q", Headers: headers("activemq.exclusive", "true")})
@@ -126,8 +127,8 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 func TestPausedDurableSubscriptionKeepsVirtualDemand(t *testing.T) {
 	t.Parallel()
 	a, c := start(t, "a"), start(t, "c")
-	b := startWith(t, master.Config{Name: "b", Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
-		{Destination: topics("news")[0], Forward: []master.Forward{{Destination: topics("t")[0]}}, ForwardOnly: true},
+	b := startWith(t, master.Config{Name: "b", Virtual: policy.Virtual{ConsumerDemand: true, Composites: []policy.Composite{
+		{Destination: topics("news")[0], Forward: []policy.Forward{{Destination: topics("t")[0]}}, ForwardOnly: true},
 	}}}, 0)
 	placeholders := func(n int) func() bool {
 		return func() bool {
@@ -151,8 +152,8 @@ func TestPausedDurableSubscriptionKeepsVirtualDemand(t *testing.T) {
 func TestPlaceholderKeepsDemandThroughCompositeQueue(t *testing.T) {
 	t.Parallel()
 	node := func(name string, from, to message.Destination) *testBroker {
-		return startWith(t, master.Config{Name: name, Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
-			{Destination: from, Forward: []master.Forward{{Destination: to}}, ForwardOnly: true},
+		return startWith(t, master.Config{Name: name, Virtual: policy.Virtual{ConsumerDemand: true, Composites: []policy.Composite{
+			{Destination: from, Forward: []policy.Forward{{Destination: to}}, ForwardOnly: true},
 		}}}, 0)
 	}
 	threeHops := func(t *Terms) { t.ConsumerTTL, t.MessageTTL = 3, 3 }

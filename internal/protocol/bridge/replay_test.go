@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -17,9 +18,9 @@ import (
 // origin.
 func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker {
 	t.Helper()
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.Replay, p.ReplayDelay = true, delay
-	return startWith(t, master.Config{Name: name, Policies: master.Policies{Default: &master.Entry{Policy: p}}}, 0)
+	return startWith(t, master.Config{Name: name, Policies: policy.Set{Default: &policy.Entry{Policy: p}}}, 0)
 }
 
 // A consumer that moves between brokers receives each message exactly once, including those already
@@ -133,7 +134,7 @@ func TestSharedRouteEndsWithItsExclusiveConsumer(t *testing.T) {
 	for _, by := range []string{"consumer", "policy"} {
 		for _, replay := range []bool{false, true} {
 			t.Run(fmt.Sprint(by, ", replay ", replay), func(t *testing.T) {
-				p := master.DefaultPolicy()
+				p := policy.Default()
 				p.Replay, p.AllExclusive = replay, by == "policy"
 				testSharedRouteEnds(t, p)
 			})
@@ -141,9 +142,9 @@ func TestSharedRouteEndsWithItsExclusiveConsumer(t *testing.T) {
 	}
 }
 
-func testSharedRouteEnds(t *testing.T, p master.Policy) {
+func testSharedRouteEnds(t *testing.T, p policy.Policy) {
 	start := func(name string) *testBroker {
-		return startWith(t, master.Config{Name: name, Policies: master.Policies{Default: &master.Entry{Policy: p}}}, 0)
+		return startWith(t, master.Config{Name: name, Policies: policy.Set{Default: &policy.Entry{Policy: p}}}, 0)
 	}
 	a, b, c, d := start("a"), start("b"), start("c"), start("d")
 	shared := func(t *Terms) { t.ConduitQueue = true }
@@ -199,9 +200,9 @@ func TestStandbyBetweenTwoConsumersOfOneBroker(t *testing.T) {
 	for _, by := range []string{"consumer", "policy", "reload", "wildcard", "static"} {
 		t.Run(by, func(t *testing.T) {
 			rules := func(exclusive bool) master.Rules {
-				p := master.DefaultPolicy()
+				p := policy.Default()
 				p.AllExclusive = exclusive
-				return master.Rules{Policies: master.Policies{Entries: []master.Entry{{Kind: message.Queue, Pattern: "q", Policy: p}}}}
+				return master.Rules{Policies: policy.Set{Entries: []policy.Entry{{Kind: message.Queue, Pattern: "q", Policy: p}}}}
 			}
 			policies := rules(by != "consumer" && by != "reload").Policies
 			a, b := startWith(t, master.Config{Name: "a", Policies: policies}, 0), startWith(t, master.Config{Name: "b", Policies: policies}, 0)
@@ -295,9 +296,9 @@ func TestStandbysWithALowPriority(t *testing.T) {
 // If the two brokers ranked the wildcard consumers of a new queue differently, each could pass its messages to the other.
 func TestWildcardConsumersKeepTheirOrderAtANewQueue(t *testing.T) {
 	t.Parallel()
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.AllExclusive = true
-	policies := master.Policies{Default: &master.Entry{Policy: p}}
+	policies := policy.Set{Default: &policy.Entry{Policy: p}}
 	a, b := startWith(t, master.Config{Name: "a", Policies: policies}, 0), startWith(t, master.Config{Name: "b", Policies: policies}, 0)
 	a.connect(b, duplex)
 	here, spec := a.client(), client.Spec{Destination: "/queue/q.>"}

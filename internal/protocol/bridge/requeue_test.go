@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -305,9 +306,9 @@ func TestCopiesOfAResendCross(t *testing.T) {
 // Two subscriptions read one queue, and the target refuses a message of one.
 func TestRefusalPausesAllSubscriptionsOfAQueue(t *testing.T) {
 	t.Parallel()
-	cfg, p := master.Config{Name: "b", Limits: master.Limits{SendTimeout: 50 * time.Millisecond}}, master.DefaultPolicy()
+	cfg, p := master.Config{Name: "b", Limits: master.Limits{SendTimeout: 50 * time.Millisecond}}, policy.Default()
 	p.QueueMessages = 10
-	cfg.Policies.Entries = []master.Entry{{Pattern: "q.a", Policy: p}}
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "q.a", Policy: p}}
 	a, b := start(t, "a"), startWith(t, cfg, 0)
 	sub := b.consume(b.client(), client.Spec{Destination: "/queue/q.a"})
 	a.connect(b, twoHops, func(t *Terms) { t.Prefetch, t.Static = 4, []message.Destination{queue("q.>")} })

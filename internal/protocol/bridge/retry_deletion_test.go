@@ -4,15 +4,16 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // The full target keeps a message in flight, which delays the deletion of a subscription after its last probe.
 func TestRetryAfterTheLastProbe(t *testing.T) {
 	t.Parallel()
-	cfg, p := master.Config{Name: "target"}, master.DefaultPolicy()
+	cfg, p := master.Config{Name: "target"}, policy.Default()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []master.Entry{{Pattern: ">", Policy: p}}
+	cfg.Policies.Entries = []policy.Entry{{Pattern: ">", Policy: p}}
 	l := link{start(t, "source"), startWith(t, cfg, 0), false}
 	l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
 	l.up()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -178,8 +179,8 @@ func TestSubscriberOfAListGetsFlaggedParts(t *testing.T) {
 func TestCopyOfARuleThatMatchesItsTargetIsFlagged(t *testing.T) {
 	t.Parallel()
 	topic := func(name string) message.Destination { return message.Destination{Kind: message.Topic, Name: name} }
-	rule := master.Composite{Destination: topic("t.>"), Forward: []master.Forward{{Destination: topic("t.y")}}}
-	a, b := startWith(t, master.Config{Name: "a", Virtual: master.Virtual{Composites: []master.Composite{rule}}}, 0), start(t, "b")
+	rule := policy.Composite{Destination: topic("t.>"), Forward: []policy.Forward{{Destination: topic("t.y")}}}
+	a, b := startWith(t, master.Config{Name: "a", Virtual: policy.Virtual{Composites: []policy.Composite{rule}}}, 0), start(t, "b")
 	a.connect(b)
 	ann := b.resume("ann", "t.x,t.y")
 	a.awaitBridgeTopics("t.x", "t.y")
@@ -196,7 +197,7 @@ func TestWildcardDoesNotHideAConsumerQueue(t *testing.T) {
 		t.Run(wide, func(t *testing.T) {
 			t.Parallel()
 			const name = "Consumer.A.VirtualTopic.T"
-			virtual := master.Virtual{Topics: []master.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}}
+			virtual := policy.Virtual{Topics: []policy.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}}
 			a, b := startWith(t, master.Config{Name: "a", Virtual: virtual}, 0), startWith(t, master.Config{Name: "b", Virtual: virtual}, 0)
 			c := b.client()
 			if wide != "static" {

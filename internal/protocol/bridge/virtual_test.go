@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -25,8 +26,8 @@ func virtualDemand(t *Terms) {
 
 // startVirtual starts a broker with the default virtual topic and two composite destinations that forward to the queue "target".
 func startVirtual(t *testing.T, onCreation bool) *testBroker {
-	to := []master.Forward{{Destination: queue("target")}}
-	return startWith(t, master.Config{Name: "far", Virtual: master.Virtual{ConsumerDemand: true, QueueDemand: onCreation, Composites: []master.Composite{
+	to := []policy.Forward{{Destination: queue("target")}}
+	return startWith(t, master.Config{Name: "far", Virtual: policy.Virtual{ConsumerDemand: true, QueueDemand: onCreation, Composites: []policy.Composite{
 		{Destination: queue("orders"), Forward: to, ForwardOnly: true},
 		{Destination: message.Destination{Kind: message.Topic, Name: "news"}, Forward: to, ForwardOnly: true},
 	}}}, 0)
@@ -223,9 +224,9 @@ func TestForcedTopicOfAWiderSubscriptionNeedsNoSubscriber(t *testing.T) {
 
 // startComposite starts a broker whose topic "in" keeps its messages, and leads to the topic "out" through a queue.
 func startComposite(t *testing.T, name string) *testBroker {
-	return startWith(t, master.Config{Name: name, Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
-		{Destination: topics("in")[0], Forward: []master.Forward{{Destination: queue("link")}}},
-		{Destination: queue("link"), ForwardOnly: true, Forward: []master.Forward{{Destination: topics("out")[0]}}},
+	return startWith(t, master.Config{Name: name, Virtual: policy.Virtual{ConsumerDemand: true, Composites: []policy.Composite{
+		{Destination: topics("in")[0], Forward: []policy.Forward{{Destination: queue("link")}}},
+		{Destination: queue("link"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topics("out")[0]}}},
 	}}}, 0)
 }
 
@@ -274,8 +275,8 @@ func TestSourceWithoutDurableSubscriptionsStillForwards(t *testing.T) {
 func TestCyclicRulesDoNotKeepVirtualDemand(t *testing.T) {
 	t.Parallel()
 	node := func(name, from, to string) *testBroker {
-		return startWith(t, master.Config{Name: name, Virtual: master.Virtual{ConsumerDemand: true, Composites: []master.Composite{
-			{Destination: topics(from)[0], Forward: []master.Forward{{Destination: topics(to)[0]}}},
+		return startWith(t, master.Config{Name: name, Virtual: policy.Virtual{ConsumerDemand: true, Composites: []policy.Composite{
+			{Destination: topics(from)[0], Forward: []policy.Forward{{Destination: topics(to)[0]}}},
 		}}}, 0)
 	}
 	ring := []*testBroker{node("a", "x", "y"), node("b", "y", "z"), node("c", "z", "x")}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -47,9 +48,9 @@ func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {
 			continue
 		}
 		synctest.Test(t, func(t *testing.T) {
-			b, policy := budget.New(0), master.DefaultPolicy()
-			policy.QueueMessages = 1
-			n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b, SendTimeout: time.Hour}, Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
+			b, settings := budget.New(0), policy.Default()
+			settings.QueueMessages = 1
+			n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b, SendTimeout: time.Hour}, Policies: policy.Set{Default: &policy.Entry{Policy: settings}}})
 			server, client := connect()
 			defer client.Close()
 			ended := make(chan error, 1)
@@ -76,9 +77,9 @@ func TestBlockedSessionsTakeOneTurn(t *testing.T) {
 	p := all[slices.IndexFunc(all, func(p protocol) bool { return p.name == "OpenWire" })]
 	synctest.Test(t, func(t *testing.T) {
 		const memory = 320 << 20
-		b, policy := budget.New(memory), master.DefaultPolicy()
-		policy.QueueMessages = 1
-		n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b, SendTimeout: time.Hour}, Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
+		b, settings := budget.New(memory), policy.Default()
+		settings.QueueMessages = 1
+		n := solo.Start(t, master.Config{Limits: master.Limits{Budget: b, SendTimeout: time.Hour}, Policies: policy.Set{Default: &policy.Entry{Policy: settings}}})
 		server, client := connect()
 		defer client.Close()
 		go func() { _ = p.serve(t.Context(), server, n.Broker) }()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -128,9 +129,9 @@ func TestUncountedFieldsAreNotKept(t *testing.T) {
 			}
 			t.Run(c.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					policy := master.DefaultPolicy()
-					policy.QueueMessages = 1
-					n := solo.Start(t, master.Config{Limits: master.Limits{SendTimeout: time.Hour}, Policies: master.Policies{Default: &master.Entry{Policy: policy}}})
+					settings := policy.Default()
+					settings.QueueMessages = 1
+					n := solo.Start(t, master.Config{Limits: master.Limits{SendTimeout: time.Hour}, Policies: policy.Set{Default: &policy.Entry{Policy: settings}}})
 					server, client := connect()
 					ended := make(chan error, 1)
 					go func() { ended <- p.serve(t.Context(), server, n.Broker) }()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
@@ -95,9 +96,9 @@ func TestWorkersResultOutlastsTheSendTimeout(t *testing.T) {
 			t.Run(name+"/"+p.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					var cfg master.Config
-					limited := master.DefaultPolicy()
+					limited := policy.Default()
 					limited.QueueMessages = 2
-					cfg.Policies.Entries = []master.Entry{{Pattern: "q", Policy: limited}}
+					cfg.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: limited}}
 					w := startWorker(t, p, cfg)
 					if consumes {
 						w.write(subscription(t, p.name, "in"))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -157,10 +158,10 @@ func TestOrderAcrossChangeOfMaster(t *testing.T) {
 
 // blocking returns a configuration in which the topic fullTopic blocks after one message.
 func blocking() master.Config {
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.QueueMessages = 1
 	return master.Config{
-		Policies:     master.Policies{Entries: []master.Entry{{Pattern: fullQueue.Name, Policy: p}}},
+		Policies:     policy.Set{Entries: []policy.Entry{{Pattern: fullQueue.Name, Policy: p}}},
 		Destinations: []message.Destination{fullQueue},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -119,7 +120,7 @@ func TestOfflineSessionStopsNoOtherPublisher(t *testing.T) {
 					flood.send(&wire.Publish{Topic: "flood", QoS: qos, ID: uint16(i + 1), Payload: []byte(payload)})
 					pass(200 * time.Millisecond)
 				}
-				blocked, discarded := c.Broker.Usage().Blocked, c.Broker.Totals().Count(master.ReasonOfflineSubscriber)
+				blocked, discarded := c.Broker.Usage().Blocked, c.Broker.Totals().Count(ledger.OfflineSubscriber)
 				if blocked != int(qos) || (discarded > 0) != (qos == 0) {
 					c.t.Errorf("%d senders are blocked, and %d messages are discarded", blocked, discarded)
 				}
@@ -142,7 +143,7 @@ func TestOfflineSessionKeepsConfirmedMessages(t *testing.T) {
 			pub.send(&wire.Publish{Topic: "t", Payload: make([]byte, 64<<10)})
 			pass(time.Second)
 		}
-		if c.Broker.Totals().Count(master.ReasonOfflineSubscriber) == 0 {
+		if c.Broker.Totals().Count(ledger.OfflineSubscriber) == 0 {
 			c.t.Fatal("no message is discarded")
 		}
 		c.failover()

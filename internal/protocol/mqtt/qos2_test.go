@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -426,7 +428,7 @@ func TestDroppedPublishIsCounted(t *testing.T) {
 		pub, _ := login(t, address, "pub")
 		pub.publish("$reserved", "1")
 		pub.publish("$reserved", "2")
-		if got := n.Broker.Totals().Count(master.ReasonRefused); got != 2 {
+		if got := n.Broker.Totals().Count(ledger.Refused); got != 2 {
 			t.Errorf("%d refused messages, want 2", got)
 		}
 	})
@@ -559,7 +561,7 @@ func TestScheduledQoS2AcrossFailover(t *testing.T) {
 // Another spelling of a topic that begins with $ is reserved too, for a message and for a will.
 func TestSpellingsOfDollarTopics(t *testing.T) {
 	for topic, virtual := range map[string]bool{".$SYS/x": false, " $SYS.x": false, "VirtualTopic/$SYS/x": true} {
-		inCluster(t, topic, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, topic, master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = virtual
 			watcher := c.login(nil, "watcher")
 			watcher.subscribe(1, "$SYS/#", "device/#")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -12,9 +13,9 @@ import (
 
 // serveBuffered starts a broker whose topics keep their messages for new subscribers.
 func serveBuffered(t *testing.T) (n *solo.Node, address string, post func(topics, body string)) {
-	p := master.DefaultPolicy()
-	p.Recovery, p.Audit = master.RecoverCount, true
-	n, address = serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{{Pattern: ">", Policy: p}}}}, Options{})
+	p := policy.Default()
+	p.Recovery, p.Audit = policy.RecoverCount, true
+	n, address = serve(t, master.Config{Policies: policy.Set{Entries: []policy.Entry{{Pattern: ">", Policy: p}}}}, Options{})
 	return n, address, func(topics, body string) {
 		if _, err := n.Broker.Post(t.Context(), &message.Message{Destination: message.Topics(topics), Persistent: true, Body: []byte(body)}); err != nil {
 			t.Fatal(err)
@@ -67,9 +68,9 @@ func TestHiddenCopyReplacesNoVisibleOne(t *testing.T) {
 func TestSessionQueueOutlivesItsRoutingRule(t *testing.T) {
 	for filter, topic := range map[string]string{"out": "out", "#": "$in"} {
 		solo.Test(t, func(t *testing.T) {
-			plain := master.Virtual{Topics: []master.VirtualTopic{master.DefaultVirtualTopic()}}
+			plain := policy.Virtual{Topics: []policy.VirtualTopic{policy.DefaultVirtualTopic()}}
 			cfg, in := master.Config{Virtual: plain}, message.Topics("$in")
-			cfg.Virtual.Composites = []master.Composite{{Destination: in, Forward: []master.Forward{{Destination: message.Topics("VirtualTopic.out")}}}}
+			cfg.Virtual.Composites = []policy.Composite{{Destination: in, Forward: []policy.Forward{{Destination: message.Topics("VirtualTopic.out")}}}}
 			n, address := serve(t, cfg, Options{VirtualTopics: true})
 			sub, _ := login(t, address, "sub", keepSession)
 			sub.subscribe(1, filter)
@@ -88,8 +89,8 @@ func TestSessionQueueOutlivesItsRoutingRule(t *testing.T) {
 func TestSessionQueueGetsTheTopicOfThePublisher(t *testing.T) {
 	for _, copied := range []string{"VirtualTopic.$audit", "VirtualTopic.audit"} {
 		solo.Test(t, func(t *testing.T) {
-			v := master.Virtual{Topics: []master.VirtualTopic{master.DefaultVirtualTopic()}}
-			v.Composites = []master.Composite{{Destination: message.Topics("VirtualTopic.a"), Forward: []master.Forward{{Destination: message.Topics(copied)}}}}
+			v := policy.Virtual{Topics: []policy.VirtualTopic{policy.DefaultVirtualTopic()}}
+			v.Composites = []policy.Composite{{Destination: message.Topics("VirtualTopic.a"), Forward: []policy.Forward{{Destination: message.Topics(copied)}}}}
 			_, address := serve(t, master.Config{Virtual: v}, Options{VirtualTopics: true, DollarTopics: true})
 			sub, _ := login(t, address, "sub", keepSession)
 			sub.subscribe(1, "#")

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -649,7 +650,7 @@ var scenarios = map[string]scenario{
 		slow.receive("t", "last")
 		s.client("away", persistent).receive("t", "last")
 		synctest.Wait()
-		s.equal("discarded messages", s.Broker.Totals().Count(master.ReasonExpiredDiscarded), 5)
+		s.equal("discarded messages", s.Broker.Totals().Count(ledger.ExpiredDiscarded), 5)
 	}},
 	"expiry-after-sending": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 2, "t", persistent)

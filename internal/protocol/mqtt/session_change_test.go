@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -271,10 +272,10 @@ func TestSessionEndsDuringPublish(t *testing.T) {
 // A message that was routed before a stored subscription replaced a QoS 0 subscription still arrives.
 func TestReplacementDuringBlockedSend(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		small := master.DefaultPolicy()
+		small := policy.Default()
 		small.QueueMessages = 1
 		cfg := master.Config{NoAdvisories: true}
-		cfg.Policies.Entries = []master.Entry{{Kind: message.Topic, Pattern: "t", Policy: small}}
+		cfg.Policies.Entries = []policy.Entry{{Kind: message.Topic, Pattern: "t", Policy: small}}
 		s := &fixture{T: t, v: wire.V5}
 		s.Node, s.address = serve(t, cfg, Options{})
 		slow, sub, pub := s.subscriber("slow", 1, "t", persistent), s.subscriber("sub", 0, "t", persistent), s.client("")
@@ -435,7 +436,7 @@ func TestCleanStartEndsAHugeSession(t *testing.T) {
 // The path separator would split the client id or the QoS in a queue's name, so that no virtual topic feeds the queue.
 func TestPathSeparatorInAClientID(t *testing.T) {
 	for _, separator := range []string{"/", "_", ":"} {
-		inCluster(t, separator, master.Config{Virtual: master.Virtual{PathSeparators: separator}}, func(c *cluster) {
+		inCluster(t, separator, master.Config{Virtual: policy.Virtual{PathSeparators: separator}}, func(c *cluster) {
 			p := c.login(c.a, "hall.2", keepSession)
 			p.subscribe(1, "door")
 			p.disconnect()
@@ -464,7 +465,7 @@ func TestPathSeparatorInAClientID(t *testing.T) {
 // A queue whose topic the path separator has converted still belongs to its filter after a reconnect.
 func TestPathSeparatorInAFilter(t *testing.T) {
 	for filter, topic := range map[string]string{"v1.0": "v1/0", "a.. b": "a/b"} {
-		inCluster(t, filter, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, filter, master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			p, sender := c.login(c.a, "hall", keepSession), c.login(nil, "sender")
 			p.subscribe(1, filter)
@@ -486,7 +487,7 @@ func TestPathSeparatorInAFilter(t *testing.T) {
 // Two filters that the path separator converts to one topic keep their own queues.
 func TestTwoSpellingsOfAFilter(t *testing.T) {
 	for _, filters := range [][]string{{"a.b", "a/b"}, {"a/b", "a.b"}, {"a.b", "a..b"}} {
-		inCluster(t, strings.Join(filters, " "), master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, strings.Join(filters, " "), master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			p := c.login(c.a, "hall", keepSession)
 			p.subscribe(1, filters[0])
@@ -515,7 +516,7 @@ func TestSpellingsKeepEachOthersMessages(t *testing.T) {
 		"lowered QoS":      {{Topic: "a/b", QoS: 1}, {Topic: "a/b"}},
 		"raised QoS":       {{Topic: "a/b", QoS: 1}, {Topic: "a/b", QoS: 2}},
 	} {
-		inCluster(t, name, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, name, master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			r := c.record(mqtt5(60))
 			for _, f := range append([]wire.Filter{{Topic: "a.b", QoS: 1}}, others...) {
@@ -543,7 +544,7 @@ func TestSpellingsKeepEachOthersMessages(t *testing.T) {
 func TestSpellingsKeepTheirQueues(t *testing.T) {
 	lowered, other := wire.Filter{Topic: "a.b", QoS: 1}, wire.Filter{Topic: "a/b", QoS: 1}
 	for _, filters := range [][]wire.Filter{{lowered, other}, {other, lowered}} {
-		inCluster(t, filters[0].Topic, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, filters[0].Topic, master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			r := c.record(mqtt5(60))
 			r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "a.b", QoS: 2}}})
@@ -567,7 +568,7 @@ func TestResumedSpellingKeepsItsBacklog(t *testing.T) {
 		"a.b":  {{Topic: "a..b", QoS: 2}, {Topic: "a...b", QoS: 1}},
 		"a..b": {{Topic: "a/b"}, {Topic: "a..b"}},
 	} {
-		inCluster(t, first, master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		inCluster(t, first, master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 			c.virtual = true
 			r := c.record(mqtt5(60))
 			r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: first, QoS: 2}}})
@@ -587,7 +588,7 @@ func TestResumedSpellingKeepsItsBacklog(t *testing.T) {
 
 // The cost of a request does not depend on the session's other filters.
 func TestSpellingsAmongManyFilters(t *testing.T) {
-	inCluster(t, "allocations", master.Config{Virtual: master.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+	inCluster(t, "allocations", master.Config{Virtual: policy.Virtual{PathSeparators: "/"}}, func(c *cluster) {
 		c.virtual = true
 		r := c.record(mqtt5(60))
 		filters := make([]wire.Filter, 200)

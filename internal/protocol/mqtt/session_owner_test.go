@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
@@ -377,7 +378,7 @@ func TestSessionCreatesNoQueueWithoutAdmin(t *testing.T) {
 		users.Add("door", "pw", "devices")
 		guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{{Kind: access.Queue, Pattern: "Consumer.>", Read: []string{"devices"}}}}}
 		cfg := master.Config{Access: func() *access.Guard { return guard }, NoAdvisories: true}
-		cfg.Virtual.Topics = []master.VirtualTopic{{Name: "Orders.>", Prefix: "Consumer.*.*."}}
+		cfg.Virtual.Topics = []policy.VirtualTopic{{Name: "Orders.>", Prefix: "Consumer.*.*."}}
 		n, address := serve(t, cfg, Options{VirtualTopics: true})
 		p, _ := login(t, address, "till", keepSession, asUser("door"))
 		p.subscribe(1, "#")

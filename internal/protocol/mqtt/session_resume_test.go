@@ -8,16 +8,17 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 func withPriorities(t *testing.T, test func(c *cluster, send func(i int, priority uint8))) {
-	policy := master.DefaultPolicy()
-	policy.Prioritized = true
+	settings := policy.Default()
+	settings.Prioritized = true
 	var cfg master.Config
-	cfg.Policies.Entries = []master.Entry{{Kind: message.Topic, Pattern: "t", Policy: policy}}
+	cfg.Policies.Entries = []policy.Entry{{Kind: message.Topic, Pattern: "t", Policy: settings}}
 	inCluster(t, "master", cfg, func(c *cluster) {
 		sender, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 		if err != nil {

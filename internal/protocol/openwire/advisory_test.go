@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -37,8 +38,8 @@ func (p *peer) watch(topic string) func() wire.Data {
 
 func TestAdvisoriesHaveBodies(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		all := master.Policies{Default: &master.Entry{Policy: master.DefaultPolicy()}}
-		all.Default.Policy.Advise = master.Advise{Delivery: true, Dispatched: true, IncludeBody: true}
+		all := policy.Set{Default: &policy.Entry{Policy: policy.Default()}}
+		all.Default.Policy.Advise = policy.Advise{Delivery: true, Dispatched: true, IncludeBody: true}
 		_, address := serve(t, master.Config{Policies: all}, Options{})
 		queue := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}
 		check := func(got wire.Data, ok bool) {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/quorate/quorate/internal/base/java"
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -60,7 +60,7 @@ func matchingTopics(patterns []string, topics string) []string {
 		return []string{topics}
 	}
 	return slices.DeleteFunc(strings.Split(topics, ","), func(name string) bool {
-		return !slices.ContainsFunc(patterns, func(p string) bool { return master.Match(p, name) })
+		return !slices.ContainsFunc(patterns, func(p string) bool { return wildcard.Match(p, name) })
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -12,7 +13,7 @@ import (
 // advisory, under the same ID.
 func TestVirtualDestinationConsumerIsListedAndAdvised(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, master.Config{Virtual: master.Virtual{ConsumerDemand: true}}, Options{})
+		_, address := serve(t, master.Config{Virtual: policy.Virtual{ConsumerDemand: true}}, Options{})
 		p, consumer := login(t, address, "c"), &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: consumer, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "Consumer.A.VirtualTopic.T"}})
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -151,9 +152,9 @@ func TestSecondLoginHasNoReplayedBranches(t *testing.T) {
 
 func TestLogoutWaitsForABlockedSendOfAClosedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		policy := master.DefaultPolicy()
-		policy.QueueMessages = 1
-		_, address := serve(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: policy}}}, Options{})
+		settings := policy.Default()
+		settings.QueueMessages = 1
+		_, address := serve(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: settings}}}, Options{})
 		p := login(t, address, "c")
 		p.write(p.message("q", "1"), p.message("q", "2"), &wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "c", Value: 1}})
 		if got := p.request(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}}); got.Type() != wire.TypeConnectionError {

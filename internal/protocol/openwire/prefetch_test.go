@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/duplex"
@@ -36,9 +37,9 @@ func (p *peer) requestControl(d wire.Command) int32 {
 }
 
 func servePrefetch(t *testing.T, n int) (*master.Broker, string) {
-	policy := master.DefaultPolicy()
-	policy.QueuePrefetch, policy.TopicPrefetch, policy.DurableTopicPrefetch, policy.QueueBrowserPrefetch = n, n+1, n+2, n+3
-	node, address := serve(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: policy}}}, Options{})
+	settings := policy.Default()
+	settings.QueuePrefetch, settings.TopicPrefetch, settings.DurableTopicPrefetch, settings.QueueBrowserPrefetch = n, n+1, n+2, n+3
+	node, address := serve(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: settings}}}, Options{})
 	return node.Broker, address
 }
 
@@ -181,9 +182,9 @@ func TestPlannedDisconnectProvokesNoXAAcknowledgement(t *testing.T) {
 // The client answers the closing ConsumerControl with an acknowledgement of its running listener's message.
 func TestAbortedConsumerConsumesNothing(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		policy := master.DefaultPolicy()
-		policy.Slow = master.Slow{Abort: true, MaxCount: 1}
-		n, address := serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{{Kind: message.Queue, Pattern: "q", Policy: policy}}}}, Options{})
+		settings := policy.Default()
+		settings.Slow = policy.Slow{Abort: true, MaxCount: 1}
+		n, address := serve(t, master.Config{Policies: policy.Set{Entries: []policy.Entry{{Kind: message.Queue, Pattern: "q", Policy: settings}}}}, Options{})
 		p := login(t, address, "c", failover(false))
 		p.send("q", "1", "2")
 		p.consume("q", 1, 10)

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A Java client remembers the messages that it has received. If a message is redelivered after a
@@ -190,7 +190,7 @@ func consumesFrom(from, d message.Destination) bool {
 		return false // the broker has refused this subscription
 	}
 	for _, part := range all {
-		if part.Kind == d.Kind && master.Match(part.Name, d.Name) {
+		if part.Kind == d.Kind && wildcard.Match(part.Name, d.Name) {
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -163,9 +164,9 @@ func TestLogoutAfterAsyncSends(t *testing.T) {
 // close the consumer, and its messages go to another consumer of the same connection.
 func TestSlowConsumer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		policy := master.DefaultPolicy()
-		policy.Slow = master.Slow{Abort: true, MaxCount: 1}
-		_, address := serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{{Kind: message.Queue, Pattern: "slow", Policy: policy}}}}, Options{})
+		settings := policy.Default()
+		settings.Slow = policy.Slow{Abort: true, MaxCount: 1}
+		_, address := serve(t, master.Config{Policies: policy.Set{Entries: []policy.Entry{{Kind: message.Queue, Pattern: "slow", Policy: settings}}}}, Options{})
 		p := login(t, address, "c")
 		p.send("slow", "1", "2")
 		id := p.consume("slow", 1, 1)

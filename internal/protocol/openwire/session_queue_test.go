@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/duplex"
@@ -17,9 +18,9 @@ import (
 // connection then drains.
 func TestBlockedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		full := master.DefaultPolicy()
+		full := policy.Default()
 		full.QueueMessages = 1
-		_, address := serve(t, master.Config{Policies: master.Policies{Entries: []master.Entry{
+		_, address := serve(t, master.Config{Policies: policy.Set{Entries: []policy.Entry{
 			{Kind: message.Queue, Pattern: "small", Policy: full}}}}, Options{})
 		p := login(t, address, "c")
 		p.send("small", "1")

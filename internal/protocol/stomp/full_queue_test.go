@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // fillQueue returns a server whose queue q is full with the message "1".
 func fillQueue(t *testing.T) *testServer {
-	p := master.DefaultPolicy()
+	p := policy.Default()
 	p.QueueMessages = 1
-	h := &testServer{t: t, log: solo.Start(t, master.Config{Policies: master.Policies{Default: &master.Entry{Policy: p}}})}
+	h := &testServer{t: t, log: solo.Start(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}})}
 	h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, h.log.Clients(), h.opt) })
 	c := h.login()
 	c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:1\n\n1^@")

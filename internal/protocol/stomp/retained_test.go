@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -16,8 +17,8 @@ func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 	for name, change := range map[string]func(*solo.Node){"failover": (*solo.Node).Crash, "transfer": (*solo.Node).Transfer} {
 		solo.Run(t, name, func(t *testing.T) {
 			var cfg master.Config
-			cfg.Virtual.Composites = []master.Composite{{Destination: message.Destination{Kind: message.Topic, Name: "in"}, ForwardOnly: true,
-				Forward: []master.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.b"}}}}}
+			cfg.Virtual.Composites = []policy.Composite{{Destination: message.Destination{Kind: message.Topic, Name: "in"}, ForwardOnly: true,
+				Forward: []policy.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.b"}}}}}
 			h := &testServer{t: t, log: solo.Start(t, cfg)}
 			h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
 				_ = Serve(ctx, conn, h.log.Clients(), Options{IDPrefix: "ID:test"}) // the test checks only the client's view
@@ -50,8 +51,8 @@ func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 func TestRetainedThroughCompositeQueue(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		var cfg master.Config
-		cfg.Virtual.Composites = []master.Composite{{Destination: message.Destination{Kind: message.Queue, Name: "in"}, ForwardOnly: true,
-			Forward: []master.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.a,t.b"}}}}}
+		cfg.Virtual.Composites = []policy.Composite{{Destination: message.Destination{Kind: message.Queue, Name: "in"}, ForwardOnly: true,
+			Forward: []policy.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.a,t.b"}}}}}
 		h := &testServer{t: t, log: solo.Start(t, cfg)}
 		h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
 			_ = Serve(ctx, conn, h.log.Clients(), Options{IDPrefix: "ID:test"}) // the test checks only the client's view

@@ -1,0 +1,137 @@
+package trace
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+const (
+	maxEvents = 1000 // maximum events in one Trace, because a topic may have many subscribers
+
+	// MaxCopies is the maximum number of stored copies in one Trace.
+	MaxCopies = 1000
+)
+
+// A Trace is the history of a message and the list of its stored copies. Messages with the same id
+// share one trace.
+type Trace struct {
+	// Events come from the master's current term, the oldest first. A History has the earlier ones.
+	Events []Event
+	// Since is the start of the history. Earlier events are not known. It is zero if tracing is off.
+	Since time.Time
+	// Omitted is the number of events that were left out, between the first and the last 500.
+	Omitted int
+
+	// Copies are the copies that the store has now. They survive a failover.
+	Copies []StoredCopy
+	// SearchComplete is false if the search for Copies reached its time or size limit.
+	SearchComplete bool
+	// Alias is the JMSMessageID of a copy that was found by the id that the broker assigned.
+	Alias string
+
+	// Contexts are the distinct W3C trace contexts of the messages, from the history and the copies.
+	Contexts []Context
+	// MoreContexts is true if Contexts reached its limit. Events then lacks the remaining messages.
+	MoreContexts bool
+}
+
+// A Kind says what an Event records.
+type Kind string
+
+// The kinds of an Event.
+const (
+	Published   Kind = "published"    // Client sent the message to a topic
+	Scheduled   Kind = "scheduled"    // Client sent the message for later delivery; Cause is the job id
+	Enqueued    Kind = "enqueued"     // a copy entered a queue or durable subscription; Client is its producer, if any
+	NotEnqueued Kind = "not_enqueued" // the message was confirmed and not enqueued, for Reason
+	Delivered   Kind = "delivered"    // the message was delivered to Client
+	Redelivered Kind = "redelivered"  // the message was delivered to Client with the redelivered flag
+	Left        Kind = "left"         // a copy left for Reason; Client is the consumer or operator, if known
+)
+
+var kinds = [...]Kind{
+	StepPublished: Published, StepScheduled: Scheduled, StepEnqueued: Enqueued, StepNotEnqueued: NotEnqueued,
+	StepDelivered: Delivered, StepRedelivered: Redelivered,
+	StepLeft: Left, StepAllStoredLeft: Left, StepAllVolatileLeft: Left,
+}
+
+// An Event is one step in the life of a message.
+type Event struct {
+	At          time.Time
+	Kind        Kind
+	Destination message.Destination
+	Durable     *store.Subscription // nil unless the event is in a durable subscription; read-only
+	Client      Client
+	Reason      ledger.Reason
+	Cause       string // further detail, such as the cause of a dead letter
+	MessageID   string // the JMSMessageID, if the message was selected by its trace id
+}
+
+// A Client identifies a connection. An operator has only User. The zero value is the broker itself.
+type Client struct {
+	Connection, ClientID, User, Protocol, Remote string
+}
+
+// A StoredCopy is a copy of a message in the replicated store.
+type StoredCopy struct {
+	Destination message.Destination
+	Durable     *store.Subscription // nil unless the copy is in a durable subscription; read-only
+	Message     *message.Message    // without its body
+	DeadLetter  string              // the cause, if the copy is a dead letter
+	Failures    uint32              // failed deliveries
+	Locked      bool                // a prepared XA transaction has acknowledged the copy
+	Bin         uint64              // the Discard.ID, if the copy is in the bin
+	Job         string              // the job id, if the copy is a scheduled message
+	Due         time.Time           // due time of a scheduled message
+}
+
+// MaxContexts is the maximum number of contexts in one Trace, and so the maximum number of
+// messages that a trace id selects.
+const MaxContexts = 100
+
+// A Context is the W3C trace context of a message.
+type Context struct {
+	MessageID string // the JMSMessageID
+	TraceID   string // part of Parent
+	Parent    string // the traceparent
+	State     string // the tracestate, shortened to 512 bytes; may be empty
+}
+
+// contextOf returns the trace context of a message, and false if the message has no valid context.
+func contextOf(m *message.Message) (Context, bool) {
+	c, ok := message.TraceContextOf(m)
+	if !ok {
+		return Context{}, false
+	}
+	return Context{m.JMSMessageID(), c.TraceID(), c.Parent, c.State}, true
+}
+
+// findContexts sets the contexts of a trace from the history and from the stored copies.
+func (t *Trace) findContexts(q *Query, chunks []chunk) {
+	for i := range chunks {
+		for _, c := range chunks[i].contexts {
+			if q.selects(c) {
+				t.addContext(*c)
+			}
+		}
+	}
+	for i := range t.Copies {
+		if c, ok := contextOf(t.Copies[i].Message); ok {
+			t.addContext(c)
+		}
+	}
+}
+
+func (t *Trace) addContext(c Context) {
+	switch {
+	case t.MoreContexts, slices.Contains(t.Contexts, c):
+	case len(t.Contexts) == MaxContexts:
+		t.MoreContexts = true
+	default:
+		t.Contexts = append(t.Contexts, c)
+	}
+}
