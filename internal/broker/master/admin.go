@@ -231,7 +231,7 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 		} else {
 			m = ms.asCopy(m)
 		}
-		if refused := c.sendTo(outgoing{msg: m, noDrop: true, copied: true}, nil, func(err error) { ended <- err }); refused == nil {
+		if refused := c.sendTo(outgoing{msg: m, kind: copiedSend}, nil, func(err error) { ended <- err }); refused == nil {
 			sent++
 		} else if !errors.Is(refused, errNoRecipient) {
 			err = refused

@@ -153,7 +153,7 @@ func forwardTo(ms *master, op string, from, to message.Destination) forwarder {
 				c = withoutPath
 			}
 		}
-		on := &outgoing{msg: c, forceStore: true, moved: true}
+		on := &outgoing{msg: c, kind: movedSend}
 		if err := ms.route(ctx, op, on, ms.scheduler.c); err != nil {
 			return on, err
 		}
@@ -187,7 +187,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if sub == nil && !unrouted && !ms.canRetry(m) {
 			return nil, nil
 		}
-		back := &outgoing{msg: withoutDeadLetterFields(ms.asCopy(m)), moved: true}
+		back := &outgoing{msg: withoutDeadLetterFields(ms.asCopy(m)), kind: retriedSend}
 		if sub != nil {
 			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
 				back.msg = withReached(back.msg)

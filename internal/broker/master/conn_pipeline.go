@@ -200,7 +200,7 @@ func (p *pipeline) drain() {
 		if o.err != nil && o.undo != nil && !errors.Is(o.err, broker.ErrUnknown) {
 			o.undo(o)
 		}
-		if o.err != nil && o.send != nil && o.send.noReply && !broker.EndsConnection(o.err) {
+		if o.err != nil && o.send != nil && o.send.kind == unconfirmedSend && !broker.EndsConnection(o.err) {
 			o.c.LogRefusal(o.send.msg, o.err)
 		}
 		if o.done != nil {

@@ -78,7 +78,9 @@ const defaultSendTimeout = 10 * time.Second
 const resultTimeout = 5 * time.Minute
 
 // mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
-func (s *outgoing) mayBeResult() bool { return s.noReply && s.msg.Size() <= budget.FreeInput }
+func (s *outgoing) mayBeResult() bool {
+	return s.kind == unconfirmedSend && s.msg.Size() <= budget.FreeInput
+}
 
 // ownBlockedBytes is the part of a connection's blocked sends that other connections cannot take; see overBlockedLimit.
 const ownBlockedBytes = 2 << 20
@@ -88,7 +90,7 @@ const ownBlockedBytes = 2 << 20
 // A refusal loses a send that requests no confirmation, so other connections do not count against it.
 func (u *usage) overBlockedLimit(s *outgoing, own, all int64) bool {
 	limit := u.master.share(limits.BlockedSendMemory)
-	return own > limit || !s.noReply && own > ownBlockedBytes && all > limit
+	return own > limit || s.kind != unconfirmedSend && own > ownBlockedBytes && all > limit
 }
 
 // maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.

@@ -163,12 +163,13 @@ func (rv *reservation) need(boxes []*mailbox, noDrop bool, size func() int) {
 
 // needFor adds the copies of a routed message. A duplicate needs no space.
 func (rv *reservation) needFor(s *outgoing) {
-	i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.bounded(s.noDrop) })
+	noDrop := s.kind.keepsOlder()
+	i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.bounded(noDrop) })
 	if i < 0 || s.boxes[i].shard.master.isDuplicate(s) {
 		return
 	}
-	rv.need(s.boxes[:s.stored], s.noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
-	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
+	rv.need(s.boxes[:s.stored], noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
+	rv.need(s.boxes[s.stored:], noDrop, s.msg.Size)
 }
 
 // deduct subtracts the messages that a commit consumes from the space that it needs. A stored message that

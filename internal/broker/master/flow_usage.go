@@ -257,7 +257,7 @@ func (u *usage) fullFor(s *outgoing, size int64) *limit {
 // volatileCopyLimit returns the limit for the copies of a logged message that may spill, or nil.
 func (u *usage) volatileCopyLimit(s *outgoing) *limit {
 	subscribed := func(t topicTarget) bool { // subscribers can join between a prepare and its commit
-		return s.prepared || t.topic.subscribers.Load() != nil || hasWildcard(t.topic.dest.Name)
+		return s.prepared() || t.topic.subscribers.Load() != nil || hasWildcard(t.topic.dest.Name)
 	}
 	if !s.logged() || s.stored == len(s.boxes) && !slices.ContainsFunc(s.topics, subscribed) {
 		return nil

@@ -116,14 +116,14 @@ func (ms *master) route(ctx context.Context, op string, s *outgoing, from *local
 			}
 		}
 	}
-	if s.moved || s.copied {
+	if s.kind.needsRecipient() {
 		s.dropLoneMirrors(rt, from)
 	}
 	s.stored = 0
-	if s.msg.Persistent || s.forceStore {
+	if s.wantsStore() {
 		s.order()
 	}
-	if s.msg.Persistent && s.stored < len(s.boxes)+len(s.topics) && !ReviewOf(ctx).DryRun {
+	if s.msg.Persistent && s.hasUnstoredTargets() && !ReviewOf(ctx).DryRun {
 		if err := ms.exposeRecipients(ctx, op, s); err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
 	s.recipients = rt.recipients(s.msg, from)
 	switch own := s.recipients; {
 	case s.retain: // the retained copy is a recipient
-	case s.moved && (len(own) == 0 || noneKeeps(own, s.msg)):
+	case s.kind.leavesSource() && (len(own) == 0 || noneKeeps(own, s.msg)):
 		s.boxes = own
 	case len(own) == 0 && !slices.ContainsFunc(s.topics, func(t topicTarget) bool { return !t.mirrored }):
 		s.boxes, s.topics = nil, nil
@@ -172,11 +172,11 @@ func (s *outgoing) routeToOnly(op string) error {
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", s.only.dest)
 	}
 	if s.only.durable != nil {
-		s.msg = withReached(s.msg, s.only.importedTopics(s.msg, s.unrecorded)...)
+		s.msg = withReached(s.msg, s.only.importedTopics(s.msg, s.kind == unrecordedImport)...)
 	}
 	s.only.baseLane()
 	s.boxes, s.topics, s.stored = []*mailbox{s.only}, nil, 0
-	if s.msg.Persistent || s.forceStore {
+	if s.wantsStore() {
 		s.stored = 1
 	}
 	return nil

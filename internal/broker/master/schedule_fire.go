@@ -324,7 +324,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 // routesLetter reports whether the rules apply to the job's dead letter. They must lead to a stored copy. No rule
 // may also cover the job's own destination, which its user may have been refused.
 func (o *occurrence) routesLetter(letter *message.Message) bool {
-	ms, trial := o.s.master, outgoing{msg: letter, moved: true}
+	ms, trial := o.s.master, outgoing{msg: letter, kind: retriedSend}
 	parts, _ := o.unroutable.Destination.Split() // the send has checked the list
 	if slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool {
 		return c.Covers(letter.Destination) && slices.ContainsFunc(parts, c.Covers)

@@ -15,56 +15,22 @@ import (
 // A message passes through five stages: accept, route, admit, log and publish. sendTo shows them in
 // order. DESIGN.md lists the stages that each other entrance uses.
 
-// An outgoing is a message that is being sent, either in an op or in a transaction.
-type outgoing struct {
-	msg        *message.Message
-	producer   broker.Producer
-	shared     *sharedKeys    // set for a forwarded message, which may take several routes
-	boxes      []*mailbox     // the target mailboxes
-	recipients []*mailbox     // with moved or copied: boxes without the mirrors
-	topics     []topicTarget  // topics whose non-durable subscribers receive the message
-	epoch      *routeEpoch    // the epoch in which the message was routed
-	stored     int            // boxes[:stored] receive the message through the log, and the other boxes only in memory
-	late       []*mailbox     // further targets of a prepared message, which have copies of their own; see lateCopies
-	lanes      []uint8        // the lanes of boxes[:stored], if an earlier master has chosen them
-	size       int64          // bytes that count as in flight
-	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
-	missing    int            // the length of a body that is only in the log, and not in msg
-	bodyLost   bool           // the log has the prepared message, but no node can read its body
-	forceStore bool           // store the message where possible, even if it is not persistent
-	unrecorded bool           // with only: see message.ReachedUnknown
-	prepared   bool           // an XA branch prepares the message
-	noReply    bool           // see Producer.NoReply
-	noDrop     bool           // refuse the message if it would displace an older one
-	copied     bool           // an operator copies the message; see park
-	moved      bool           // the message leaves its source, so it needs a recipient; see dropLoneMirrors
-	only       *mailbox       // if not nil, the only target; the message is not routed
-	failed     uint32         // failed deliveries at another broker
-	retain     bool           // the message becomes the retained message of its topic
-	omitted    bool           // omitSkipped has removed a target
-	keysIn     *mailbox       // the mailbox for keysRecord, if no stored target has remained
-	tag        requestTag
-	note       *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
-}
-
-// logged reports whether the message needs a log entry.
-func (s *outgoing) logged() bool {
-	return s.stored > 0 || s.keysIn != nil || s.scheduled != nil || s.needsVolatileTarget() || s.bodyLost
-}
-
 func (c *localConn) Send(m *message.Message, tx broker.Tx, done func(error)) error {
 	return c.SendFrom(broker.Producer{}, m, tx, done)
 }
 
 func (c *localConn) SendFrom(p broker.Producer, m *message.Message, in broker.Tx, done func(error)) (err error) {
 	tx := transactionOf(in)
-	noReply := p.NoReply && tx == nil
+	kind := ordinarySend
+	if p.NoReply && tx == nil {
+		kind = unconfirmedSend
+	}
 	if p.NoReply = false; p.Forwarded { // duplicate detection compares Producer values
 		err = c.sendForwarded(p, m, tx, done)
 	} else {
-		err = c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
+		err = c.sendTo(outgoing{msg: m, producer: p, kind: kind}, tx, done)
 	}
-	if err != nil && noReply && !c.edgeRepeats(err) {
+	if err != nil && kind == unconfirmedSend && !c.edgeRepeats(err) {
 		c.LogRefusal(m, err)
 	}
 	return err
@@ -91,8 +57,11 @@ func (c *localConn) SendTo(sub broker.Subscription, m *message.Message, failed u
 	if err := c.keepForBatch(box, tx); err != nil {
 		return err
 	}
-	unrecorded := textProperty(m, message.ReachedProperty) == message.ReachedUnknown
-	return c.sendTo(outgoing{msg: m, only: box, unrecorded: unrecorded, noDrop: true, failed: failed}, tx, done)
+	kind := importedSend
+	if textProperty(m, message.ReachedProperty) == message.ReachedUnknown {
+		kind = unrecordedImport
+	}
+	return c.sendTo(outgoing{msg: m, only: box, kind: kind, failed: failed}, tx, done)
 }
 
 // storedMailbox returns the subscription's mailbox if it has exactly one and that mailbox is in the
@@ -134,8 +103,8 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 	if err := c.master.routeOrSchedule(c.Ctx, s, c); err != nil {
 		return err
 	}
-	if s.copied {
-		if len(s.boxes)+len(s.topics) == 0 && s.scheduled == nil {
+	if s.kind == copiedSend {
+		if !s.hasTargets() && s.scheduled == nil {
 			return errNoRecipient
 		}
 		if err := c.master.park("copy", s); err != nil {
@@ -578,7 +547,7 @@ func (c *localConn) duplicate(s *outgoing) {
 // countMissing counts a confirmed message without a target, and each target that was deleted
 // before the log applied the message.
 func (c *localConn) countMissing(s *outgoing, out *store.Outcome) {
-	if to := s.msg.Destination; len(s.boxes)+len(s.topics) == 0 {
+	if to := s.msg.Destination; !s.hasTargets() {
 		c.master.notEnqueued(ledger.NoRoute, to, c.master.ledgerOf(to), s.msg, c)
 	}
 	for i, box := range s.boxes[:s.stored] {

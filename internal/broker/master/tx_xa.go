@@ -323,7 +323,7 @@ func (t *transaction) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 		return nil, broker.Errorf(broker.KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d: commit them or roll them back", used, limit)
 	}
 	for i := range g.sends {
-		g.sends[i].forceStore, g.sends[i].prepared = true, true
+		g.sends[i].xa = xaPrepared
 	}
 	if err := t.admit(g); err != nil {
 		return nil, err
@@ -375,7 +375,7 @@ func (g *txWork) reloadPrepared(ms *master, touches []store.Touch) ([]outgoing, 
 			body, err := ms.cfg.Store.PreparedBody(&touches[n-1])
 			if errors.Is(err, store.ErrLost) { // the other work of the branch must not stay locked
 				ms.logFailure(err, "Cannot read a message of a committed XA transaction")
-				s.boxes, s.topics, s.bodyLost = s.boxes[:s.stored], nil, true
+				s.boxes, s.topics, s.xa = s.boxes[:s.stored], nil, xaBodyLost
 				continue
 			} else if err != nil {
 				return nil, &broker.Error{Kind: broker.KindInternal, Op: "commit", Detail: "cannot read message " + s.msg.ID, Err: err}

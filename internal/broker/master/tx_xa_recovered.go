@@ -20,7 +20,7 @@ import (
 var volatileTarget store.Target
 
 func (s *outgoing) needsVolatileTarget() bool {
-	return s.prepared && s.stored < len(s.boxes)+len(s.topics)
+	return s.prepared() && s.hasUnstoredTargets()
 }
 
 // recoverBranches gives the sends of the prepared branches their space and their lanes.
