@@ -6,21 +6,24 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/testkit/history"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// A deliveryChecker checks the deliveries of one messaging test (a rule). Every delivered message
-// must have been sent. A message that is delivered again must have the redelivered flag and must
-// not have been acknowledged. The rule itself checks that no message is missing.
+// A deliveryChecker passes the deliveries of one messaging test (a rule) to a history. Each copy that
+// the broker makes of a sent body is a message of its own. The rule itself checks that no message is
+// missing.
 type deliveryChecker struct {
-	mu         sync.Mutex
-	bodies     map[string]bool // bodies that were, or may have been, sent
-	seen       map[string]bool // whether a message was acknowledged, by place and message id
-	violations []string
+	history *history.History
+
+	mu     sync.Mutex
+	bodies map[string]bool              // bodies that were, or may have been, sent
+	latest map[string]*history.Delivery // by place and message id
+	copies int
 }
 
 func newDeliveryChecker() *deliveryChecker {
-	return &deliveryChecker{bodies: map[string]bool{}, seen: map[string]bool{}}
+	return &deliveryChecker{history: history.Under(history.Rules{Lossy: true}), bodies: map[string]bool{}, latest: map[string]*history.Delivery{}}
 }
 
 // sent records bodies that may be delivered from now on.
@@ -37,26 +40,29 @@ func (l *deliveryChecker) received(place string, f *wire.Frame) {
 	if strings.HasPrefix(place, "/topic/ActiveMQ.Advisory.") {
 		return
 	}
-	key := place + " " + f.Headers["message-id"]
+	id := place + " " + f.Headers["message-id"]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	acked, again := l.seen[key]
-	switch {
+	key := history.Key{Producer: fmt.Sprintf("%.60q", f.Body)}
+	switch earlier := l.latest[id]; {
 	case !l.bodies[string(f.Body)]:
-		l.addViolation("invented: %.60q in %s was never sent", f.Body, place)
-	case acked:
-		l.addViolation("resurrected: %.60q in %s was redelivered after its acknowledgement was confirmed", f.Body, place)
-	case again && f.Headers["redelivered"] != "true":
-		l.addViolation("duplicated: %.60q in %s was redelivered without the redelivered flag", f.Body, place)
+	case earlier != nil:
+		key = earlier.Key
+	default:
+		l.copies++
+		key.Seq = l.copies
+		l.history.Sent(key)
 	}
-	l.seen[key] = acked
+	l.latest[id] = l.history.Received(history.Delivery{Key: key, Queue: place, Redelivered: f.Headers["redelivered"] == "true"})
 }
 
 // acked records a confirmed acknowledgement.
 func (l *deliveryChecker) acked(place string, f *wire.Frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seen[place+" "+f.Headers["message-id"]] = true
+	if d := l.latest[place+" "+f.Headers["message-id"]]; d != nil {
+		l.history.Acked(d)
+	}
 }
 
 // forget discards the deliveries recorded for a place, because an operator sends those messages
@@ -64,18 +70,8 @@ func (l *deliveryChecker) acked(place string, f *wire.Frame) {
 func (l *deliveryChecker) forget(place string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.seen, func(key string, _ bool) bool { return strings.HasPrefix(key, place+" ") })
-}
-
-func (l *deliveryChecker) addViolation(format string, args ...any) {
-	if len(l.violations) < 20 {
-		l.violations = append(l.violations, fmt.Sprintf(format, args...))
-	}
+	maps.DeleteFunc(l.latest, func(id string, _ *history.Delivery) bool { return strings.HasPrefix(id, place+" ") })
 }
 
 // result returns the violations found so far.
-func (l *deliveryChecker) result() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.violations
-}
+func (l *deliveryChecker) result() []string { return l.history.Check(false) }

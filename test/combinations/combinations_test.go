@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/combination"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/seed"
+	"github.com/quorate/quorate/test/combinations/internal/combination"
 )
 
 var (

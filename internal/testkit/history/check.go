@@ -14,12 +14,12 @@ type violationList struct {
 	more  int
 }
 
-func (c *violationList) add(line func() string) {
+func (c *violationList) add(line string) {
 	if len(c.lines) == maxViolations {
 		c.more++
 		return
 	}
-	c.lines = append(c.lines, line())
+	c.lines = append(c.lines, line)
 }
 
 func (c *violationList) list() []string {
@@ -29,21 +29,24 @@ func (c *violationList) list() []string {
 	return append(slices.Clone(c.lines), fmt.Sprintf("… and %d more", c.more))
 }
 
-func (h *History) report(kind string, k Key, a *attempt, format string, args ...any) {
-	h.violations.add(func() string { return h.formatViolation(kind, k, a, format, args...) })
+func (h *History) report(kind string, a *attempt, format string, args ...any) {
+	h.addViolation(&h.violations, kind, a.describe(format, args...))
 }
 
-// formatViolation formats a violation: the traffic kind, the kind of violation, the message key, a
-// description, and the message's timeline.
-func (h *History) formatViolation(kind string, k Key, a *attempt, format string, args ...any) string {
-	s := kind + ": " + k.String() + " " + fmt.Sprintf(format, args...)
+func (h *History) addViolation(list *violationList, kind, text string) {
+	line := h.formatViolation(kind, text)
+	list.add(line)
+	if h.rules.Fail != nil {
+		h.rules.Fail(line)
+	}
+}
+
+// formatViolation puts the kind of traffic and the kind of violation before a description.
+func (h *History) formatViolation(kind, text string) string {
 	if h.rules.Kind != "" {
-		s = h.rules.Kind + ": " + s
+		kind = h.rules.Kind + ": " + kind
 	}
-	if a != nil {
-		s += " (" + a.String() + ")"
-	}
-	return s
+	return kind + ": " + text
 }
 
 // Check returns one string per violation. Call it after all queues are drained. Set singleConsumer
@@ -53,7 +56,7 @@ func (h *History) Check(singleConsumer bool) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	found := h.lost()
-	return append(append(found.list(), h.partialTransactions()...), h.deliveryViolations(singleConsumer)...)
+	return append(found.list(), h.deliveryViolations(singleConsumer)...)
 }
 
 // Verdict is like Check but also clears the reported violations, so that traffic can continue. If a
@@ -62,8 +65,8 @@ func (h *History) Verdict(singleConsumer bool) []string {
 	found := h.Check(singleConsumer)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.violations, h.orderViolations, h.inDoubt, h.uncertain = violationList{}, violationList{}, nil, 0
-	h.each(func(_ Key, a *attempt) {
+	h.violations, h.orderViolations, h.uncertain = violationList{}, violationList{}, 0
+	h.each(func(a *attempt) {
 		if h.isOutstanding(a) {
 			h.outstanding--
 			a.reportedLost = true
@@ -86,40 +89,16 @@ func (h *History) lost() violationList {
 	if h.outstanding == 0 {
 		return found
 	}
-	h.each(func(k Key, a *attempt) {
-		if !h.isOutstanding(a) {
-			return
+	h.each(func(a *attempt) {
+		switch {
+		case !h.isOutstanding(a):
+		case a.seen():
+			found.add(h.formatViolation("lost", a.describe("was not acknowledged and never redelivered, or lacks a copy")))
+		case a.outcome == confirmed:
+			found.add(h.formatViolation("lost", a.describe("was confirmed and never delivered")))
+		default:
+			found.add(h.formatViolation("partial", a.describe("was not delivered, but another message of its transaction was")))
 		}
-		found.add(func() string {
-			if a.origin.seen || a.dlq.seen {
-				return h.formatViolation("lost", k, a, "was not acknowledged and never redelivered")
-			}
-			return h.formatViolation("lost", k, a, "was confirmed and never delivered")
-		})
 	})
 	return found
-}
-
-// partialTransactions reports transactions with an unknown outcome of which only some messages were
-// delivered.
-func (h *History) partialTransactions() []string {
-	var found violationList
-	for _, keys := range h.inDoubt {
-		delivered := 0
-		var missing Key
-		for _, k := range keys {
-			if a := h.find(k); a != nil && (a.origin.seen || a.dlq.seen) {
-				delivered++
-			} else {
-				missing = k
-			}
-		}
-		if delivered > 0 && delivered < len(keys) && !h.rules.Lossy {
-			found.add(func() string {
-				return h.formatViolation("partial", missing, h.find(missing), "was not delivered, but %d of the %d messages of its transaction (%v to %v) were",
-					delivered, len(keys), keys[0], keys[len(keys)-1])
-			})
-		}
-	}
-	return found.list()
 }

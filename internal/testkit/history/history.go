@@ -2,6 +2,10 @@
 // broker's guarantees. The checker uses no internal state of the broker: it compares confirmed
 // messages with delivered messages.
 //
+// Most clients expect one copy of each message, and record its events by its [Key]. Clients that send
+// to several queues or subscriptions at once, or that acknowledge and send in one transaction, use a
+// [Request] and name each [Target]. The same rules judge both.
+//
 // Checks run as events are recorded. A message has a full record only while further events are
 // expected. One minute after a message is finished, its record is compacted into a range of
 // sequence numbers. Hours of traffic therefore fit into memory, and a message that reappears hours
@@ -30,6 +34,16 @@ type Rules struct {
 	Delayed bool   // the due time is the earliest delivery time; otherwise it is the earliest expiry time
 	Pulse   *Pulse // receives every confirmation; if nil, the history creates its own
 
+	LateAcks bool // an unanswered acknowledgement may still take effect after a redelivery
+	Discards bool // the broker drops a rejected message instead of dead-lettering it
+	Attempts int  // number of deliveries that must precede the dead letter of a rejected message
+
+	// Simulated means that the clients share the broker's clock, and that their goroutines yield only when
+	// they block. The history then takes no lock, because a lock could let another goroutine run.
+	Simulated bool
+	// Fail is called for each violation as soon as it is evident. It may be nil, and must not use the history.
+	Fail func(violation string)
+
 	// Jumped returns the sum of all clock adjustments so far. It is nil if clocks are never
 	// adjusted.
 	Jumped func() time.Duration
@@ -39,16 +53,16 @@ type Rules struct {
 type History struct {
 	rules Rules
 
-	mu              sync.Mutex
+	mu              sync.Locker
+	target          Target // of the messages that were recorded with Sent
 	producers       map[string]*producer
 	sent            int
 	confirmed       int
 	received        int
 	dead            int
-	outstanding     int // messages that must still be delivered and acknowledged
-	uncertain       int // messages since the last Verdict that may or may not be in the broker
-	events          int // events since the last compaction
-	inDoubt         [][]Key
+	outstanding     int           // messages that must still be delivered and acknowledged
+	uncertain       int           // messages since the last Verdict that may or may not be in the broker
+	events          int           // events since the last compaction
 	violations      violationList // violations that apply with any number of consumers
 	orderViolations violationList // violations that apply only with a single consumer
 	changed         chan struct{}
@@ -59,8 +73,17 @@ func Under(r Rules) *History {
 	if r.Pulse == nil {
 		r.Pulse = new(Pulse)
 	}
-	return &History{rules: r, producers: map[string]*producer{}, changed: make(chan struct{})}
+	h := &History{rules: r, mu: new(sync.Mutex), target: Target{Ordered: true}, producers: map[string]*producer{}, changed: make(chan struct{})}
+	if r.Simulated {
+		h.mu = noLock{}
+	}
+	return h
 }
+
+type noLock struct{}
+
+func (noLock) Lock()   {}
+func (noLock) Unlock() {}
 
 // signal wakes the waiters after an event and periodically compacts the records. The caller must
 // hold h.mu.
@@ -121,12 +144,19 @@ func (h *History) Missing() []Key {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var missing []Key
-	h.each(func(k Key, a *attempt) {
+	h.each(func(a *attempt) {
 		if h.isOutstanding(a) {
-			missing = append(missing, k)
+			missing = append(missing, a.key)
 		}
 	})
 	return missing
+}
+
+// Timeline describes the events of a message.
+func (h *History) Timeline(k Key) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return fmt.Sprintf("%v (%v)", k, h.find(k))
 }
 
 // Gap returns the longest interval without a confirmation within [from, to].

@@ -73,6 +73,12 @@ func TestCheckReportsViolations(t *testing.T) {
 			consume(h, Delivery{Key: k(1)})
 			consume(h, Delivery{Key: k(1), Redelivered: true, Conn: old})
 		}},
+		{"resurrected", Rules{}, func(h *History) { // both consumers had the message before either acknowledged it
+			sent(h, k(1))
+			first := h.Received(Delivery{Key: k(1)})
+			consume(h, Delivery{Key: k(1), Redelivered: true})
+			h.Acked(first)
+		}},
 		{"order", Rules{}, func(h *History) {
 			sent(h, k(1), k(2))
 			consume(h, Delivery{Key: k(2)})
@@ -114,6 +120,13 @@ func TestCheckReportsViolations(t *testing.T) {
 			h.Sent(k(1))
 			h.Sent(k(2))
 			h.Unknown("node", k(1), k(2))
+			consume(h, Delivery{Key: k(1)})
+		}},
+		{"partial: p:2", Rules{}, func(h *History) { // the first message arrives long after the connection broke
+			h.Sent(k(1))
+			h.Sent(k(2))
+			h.Unknown("node", k(1), k(2))
+			h.compact(time.Now().Add(time.Hour))
 			consume(h, Delivery{Key: k(1)})
 		}},
 		{"both", Rules{}, func(h *History) { // consumed, then dead-lettered

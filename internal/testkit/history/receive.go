@@ -31,84 +31,27 @@ type Delivery struct {
 	Cause       string // why the message was dead-lettered; empty for a normal delivery
 	At          time.Time
 
+	// Target is nil for a message that was recorded with Sent. A dead letter counts for whichever target
+	// lacks a copy. If the Target of a dead letter Repeats, any number of them is allowed, for any cause.
+	Target *Target
+
+	unanswered bool // an acknowledgement was sent and may have taken effect
+	acked      bool // the acknowledgement was confirmed
+	reported   bool // the delivery is a violation
+
 	// deferredReport reports a suspected violation once an acknowledgement is confirmed on the
 	// delivery's connection. The report is deferred because frames from a partitioned former master
 	// may arrive late, which is not a violation. Such a master never confirms an acknowledgement.
 	deferredReport func()
 }
 
-// Received records a delivery. Pass the result to Taking, Rejecting or Acked.
-func (h *History) Received(d Delivery) *Delivery {
-	d.At = time.Now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.received++
-	a := h.find(d.Key)
-	if a == nil {
-		h.report("invented", d.Key, nil, "was never sent but was delivered from %s to %v", d.Queue, d.Conn)
-		h.signal()
-		return &d
+// route describes the delivery for a violation.
+func (d *Delivery) route() string {
+	text := "from " + d.Queue
+	if d.Conn.Name != "" {
+		text += " to " + d.Conn.String()
 	}
-	s, other := &a.origin, &a.dlq
-	if d.Cause != "" {
-		s, other = other, s
-		h.dead++
-	}
-	h.checkDelivery(&d, a, s, other)
-	h.change(a, d.At, func() {
-		if !s.seen {
-			s.seen, s.first, s.id = true, d.At, d.ID
-		}
-		if !s.acked && d.connectedAfter(s.at) { // the broker still has the message, so the earlier ACK or NACK had no effect
-			s.ackSent, s.rejected = false, false
-		}
-		s.conn = d.Conn
-	})
-	return &d
-}
-
-// checkDelivery reports a delivery that violates a guarantee.
-func (h *History) checkDelivery(d *Delivery, a *attempt, s, other *deliveryState) {
-	slack := 50 * time.Millisecond // clocks are read at different moments and have millisecond resolution
-	if h.rules.Jumped != nil {
-		slack += h.rules.Jumped()
-	}
-	at := d.At.Round(0) // use the wall clock, as the broker does; on some machines it runs fast
-	early := !a.due.IsZero() && at.Before(a.due.Add(-slack))
-	switch {
-	case a.outcome == aborted:
-		h.report("invented", d.Key, a, "was delivered from %s to %v although it was %s", d.Queue, d.Conn, a.by)
-	case s.acked:
-		h.reportOrDefer(d, a, s.at, "resurrected", "was delivered again by %s to %v although its acknowledgement was confirmed", d.Queue, d.Conn)
-	case other.acked:
-		h.reportOrDefer(d, a, other.at, "both", "was acknowledged but was also delivered from %s to %v", d.Queue, d.Conn)
-	case s.seen && s.id != "" && d.ID != "" && s.id != d.ID:
-		h.report("duplicated", d.Key, a, "was delivered as %s and again as %s from %s to %v", s.id, d.ID, d.Queue, d.Conn)
-	case s.seen && !d.Redelivered:
-		h.reportOrDefer(d, a, s.first, "duplicated", "was delivered again by %s to %v without the redelivered flag", d.Queue, d.Conn)
-	case early && h.rules.Delayed == (d.Cause == ""):
-		h.report("early", d.Key, a, "was delivered from %s to %v before it was due", d.Queue, d.Conn)
-	case d.Cause != "" && !s.seen && !h.mayBeDeadLettered(a, d.Cause):
-		h.report("dead-lettered", d.Key, a, "was delivered to %v from the DLQ without a valid cause: %s", d.Conn, d.Cause)
-	case a.reportedLost:
-		h.report("late", d.Key, a, "was reported as lost but was later delivered from %s to %v", d.Queue, d.Conn)
-	}
-	if d.Cause == "" {
-		h.checkOrder(d, a)
-	}
-}
-
-// mayBeDeadLettered reports whether cause is a valid reason to dead-letter the message.
-func (h *History) mayBeDeadLettered(a *attempt, cause string) bool {
-	switch {
-	case a.sent.IsZero(): // the record was compacted, so the cause cannot be checked
-		return true
-	case cause == Expired:
-		return !a.due.IsZero() && !h.rules.Delayed
-	case cause == Rejected:
-		return a.nacked
-	}
-	return false // no test client reaches the redelivery limit, and a lost connection does not count as an attempt
+	return text + " at " + d.At.Format(timeFormat)
 }
 
 // connectedAfter reports whether the delivery's connection was opened after t, which implies that
@@ -117,68 +60,140 @@ func (d *Delivery) connectedAfter(t time.Time) bool {
 	return d.Conn.Opened.IsZero() || d.Conn.Opened.After(t)
 }
 
-// reportOrDefer reports a delivery that contradicts an event at time since. If the connection is
-// older than that event, the report is deferred until an acknowledgement is confirmed on the
-// connection.
-func (h *History) reportOrDefer(d *Delivery, a *attempt, since time.Time, kind, format string, args ...any) {
-	text := h.formatViolation(kind, d.Key, a, format+" at "+d.At.Format(timeFormat), args...)
-	report := func() { h.violations.add(func() string { return text }) }
-	if d.connectedAfter(since) {
-		report()
-	} else {
-		d.deferredReport = report
+// Received records a delivery. Pass the result to Taking, Rejecting or Acked, or add it to a Request.
+func (h *History) Received(d Delivery) *Delivery {
+	d.At = time.Now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.received++
+	a := h.find(d.Key)
+	if a == nil {
+		h.addViolation(&h.violations, "invented", d.Key.String()+" was never sent but was delivered "+d.route())
+		h.signal()
+		return &d
 	}
+	c := h.copyOf(a, &d)
+	if d.Cause != "" {
+		c.target = d.Target
+		h.dead++
+	}
+	h.checkDelivery(&d, a, c)
+	if d.Cause == "" && c.target.Ordered {
+		h.checkOrder(&d, a, c)
+	}
+	h.change(a, d.At, func() {
+		if !c.seen() {
+			c.first, c.id, c.firstUnseen = d.At, d.ID, true
+		}
+		// The broker still has the message, so the earlier acknowledgements had no effect.
+		if !h.rules.LateAcks && !c.repeats() && d.connectedAfter(c.settled) {
+			c.acks = nil
+		}
+		c.deliveries++
+		c.latest, c.conn, c.queue, c.unread = d.At, d.Conn, d.Queue, false
+		c.firstUnseen = c.firstUnseen && d.Redelivered
+	})
+	if a.request != nil && a.mayBeDelivered() {
+		a.request.takeEffect()
+	}
+	return &d
+}
+
+// copyOf returns the state that a delivery changes.
+func (h *History) copyOf(a *attempt, d *Delivery) *copyState {
+	switch {
+	case d.Cause != "":
+		return &a.dlq
+	case d.Target == nil:
+		return a.copyAt(&h.target)
+	}
+	return a.copyAt(d.Target)
+}
+
+// Overtaken accepts the first delivery of a message after its redeliveries, once. A frame for an ended
+// subscription can arrive after the redelivery on another connection. If Overtaken returns false, the
+// caller records the delivery as usual.
+func (h *History) Overtaken(k Key, t *Target) (accepted bool) {
+	h.update(k, func(a *attempt) {
+		if c := a.findCopy(t); c != nil {
+			accepted, c.firstUnseen = c.firstUnseen, false
+		}
+	})
+	return accepted
 }
 
 // Taking records that an acknowledgement is about to be sent. Until the acknowledgement is
 // confirmed, the message may remain in the broker and be redelivered.
 func (h *History) Taking(d *Delivery) {
-	h.settle(d, func(_ *attempt, s *deliveryState) {
-		if !s.consumed() {
+	h.settle(d, func(c *copyState) {
+		if c.taken() == 0 {
 			h.uncertain++
 		}
-		s.ackSent = true
+		d.unanswered, c.acks = true, append(c.acks, d)
 	})
 }
 
-// Rejecting records that a NACK is about to be sent. The message must then be dead-lettered or
-// redelivered.
+// Rejecting records that a NACK or a rollback is about to be sent. The message must then be
+// dead-lettered or redelivered.
 func (h *History) Rejecting(d *Delivery) {
-	h.settle(d, func(a *attempt, s *deliveryState) { a.nacked, s.rejected = true, true })
+	h.settle(d, func(c *copyState) { c.failed++ })
+}
+
+// Postponed records that the broker must not deliver a rejected message again before the given time.
+func (h *History) Postponed(d *Delivery, until time.Time) {
+	h.settle(d, func(c *copyState) { c.notBefore = until })
+}
+
+// Unread records that a consumer returns a message as unread. Its next delivery needs no redelivered flag.
+func (h *History) Unread(d *Delivery) {
+	h.settle(d, func(c *copyState) { c.unread = true })
 }
 
 // Acked records that the acknowledgement of a delivery was confirmed.
 func (h *History) Acked(d *Delivery) {
-	h.settle(d, func(_ *attempt, s *deliveryState) {
-		if d.deferredReport != nil {
-			d.deferredReport()
-			d.deferredReport = nil
-		}
-		if s.ackSent && !s.acked {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.settleLocked(d, func(a *attempt, c *copyState) {
+		if c.consumed == 0 && c.taken() > 0 {
 			h.uncertain = max(h.uncertain-1, 0)
 		}
-		s.ackSent, s.acked = true, true
+		h.consume(d, a, c)
 	})
 }
 
-func (h *History) settle(d *Delivery, fn func(*attempt, *deliveryState)) {
-	now := time.Now()
+// consume counts a confirmed acknowledgement.
+func (h *History) consume(d *Delivery, a *attempt, c *copyState) {
+	if d.acked {
+		return
+	}
+	switch kind, excess := a.surplus(c); {
+	case d.reported:
+	case kind != "":
+		h.report(kind, a, "was delivered %s and acknowledged %s", d.route(), excess)
+	case d.deferredReport != nil:
+		d.deferredReport()
+	}
+	d.acked, d.unanswered = true, false
+	c.consumed++
+	if a.consumed.IsZero() {
+		a.consumed = time.Now()
+	}
+}
+
+func (h *History) settle(d *Delivery, fn func(*copyState)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	a := h.find(d.Key)
+	h.settleLocked(d, func(_ *attempt, c *copyState) { fn(c) })
+}
+
+func (h *History) settleLocked(d *Delivery, fn func(*attempt, *copyState)) {
+	a, now := h.find(d.Key), time.Now()
 	if a == nil {
 		return
 	}
-	s := &a.origin
-	if d.Cause != "" {
-		s = &a.dlq
-	}
 	h.change(a, now, func() {
-		if s.acked {
-			fn(a, new(deliveryState)) // a confirmed acknowledgement is final
-			return
-		}
-		fn(a, s)
-		s.at = now
+		c := h.copyOf(a, d)
+		fn(a, c)
+		c.settled = now
 	})
 }

@@ -13,9 +13,7 @@ func (h *History) SentDue(k Key, due time.Time) {
 	defer h.mu.Unlock()
 	a := h.find(k)
 	if a == nil {
-		a = &attempt{sent: now, due: due}
-		h.producer(k.Producer).open[k.Seq] = a
-		h.sent++
+		a = h.add(Message{Key: k, Due: due}, &h.target)
 	}
 	h.change(a, now, func() {
 		if a.outcome == unknown {
@@ -33,14 +31,19 @@ func (h *History) ConfirmedBy(k Key, addr string) {
 	h.rules.Pulse.Beat(now)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	a := h.find(k)
-	if a == nil || a.outcome == confirmed {
+	if a := h.find(k); a != nil {
+		h.confirm(a, addr, now)
+	}
+}
+
+func (h *History) confirm(a *attempt, addr string, now time.Time) {
+	if a.outcome == confirmed {
 		return
 	}
 	h.confirmed++
 	h.change(a, now, func() { a.outcome, a.settled, a.by = confirmed, now, addr })
 	if a.skipped != "" {
-		h.reportSkipped(k, a)
+		h.reportSkipped(a)
 	}
 }
 
@@ -50,25 +53,30 @@ func (h *History) Unknown(addr string, keys ...Key) {
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(keys) > 1 {
-		h.inDoubt = append(h.inDoubt, keys)
-	}
+	r, seen := h.Begin(), false
 	for _, k := range keys {
-		if a := h.find(k); a != nil && a.outcome == invoked {
+		a := h.find(k)
+		if a == nil {
+			continue
+		}
+		if a.outcome == invoked {
 			h.uncertain++
 			h.change(a, now, func() { a.outcome, a.settled, a.by = unknown, now, addr })
 		}
+		if len(keys) > 1 {
+			a.request, r.sends = r, append(r.sends, a)
+			seen = seen || a.seen()
+		}
+	}
+	if seen {
+		r.takeEffect()
 	}
 }
 
 // Declined records that the broker rejected a message that will be sent again. Later messages of
 // the producer may be enqueued before it.
 func (h *History) Declined(k Key) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if a := h.find(k); a != nil {
-		a.declined = true
-	}
+	h.update(k, func(a *attempt) { a.declined = true })
 }
 
 // Never records that the message must not be delivered, for example because it was rejected or is
@@ -77,12 +85,14 @@ func (h *History) Never(k Key, reason string) {
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	a := h.find(k)
-	if a == nil {
-		return
+	if a := h.find(k); a != nil {
+		h.abort(a, reason, now)
 	}
-	if a.origin.seen {
-		h.report("invented", k, a, "was delivered although it was %s", reason)
+}
+
+func (h *History) abort(a *attempt, reason string, now time.Time) {
+	if a.seen() {
+		h.report("invented", a, "was delivered although it was %s", reason)
 	}
 	h.change(a, now, func() { a.outcome, a.settled, a.by = aborted, now, reason })
 }

@@ -42,10 +42,10 @@ func (r *Run) consumeMQTT(ctx context.Context, i int) {
 
 // listen subscribes if necessary, and receives messages until the connection or ctx ends.
 func (s *mqttSession) listen(ctx context.Context, d *mqttConn) {
-	if !d.sessionPresent {
+	if !d.SessionPresent {
 		clear(s.held)
 	}
-	if !d.sessionPresent || !s.subscribed {
+	if !d.SessionPresent || !s.subscribed {
 		all := &codec.Subscribe{ID: 1}
 		for _, topic := range s.r.plan.Queues {
 			all.Filters = append(all.Filters, codec.Filter{Topic: topic, QoS: s.r.plan.QoS})

@@ -40,7 +40,9 @@ func DialClient(addr string, headers ...string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn.idle = clientIdleTimeout
+	if conn.idle > 0 {
+		conn.idle = clientIdleTimeout
+	}
 	c := &Client{conn: conn, messages: map[string][]*Frame{}, receipts: map[string]bool{}, changed: make(chan struct{})}
 	go c.read()
 	return c, nil

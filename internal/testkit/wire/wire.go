@@ -1,7 +1,7 @@
 // Package wire is a low-level STOMP client for tests that must see every frame and handle broken
 // connections themselves. Its STOMP implementation shares no code with the broker, so that a bug in
 // one cannot mask the same bug in the other. DialOpenWire and DialAMQP provide the same interface
-// over OpenWire and AMQP.
+// over OpenWire and AMQP, and DialMQTT exchanges MQTT packets.
 package wire
 
 import (
@@ -93,16 +93,26 @@ func dial(addr string, timeout time.Duration, buffer int, idle time.Duration, he
 var escape = strings.NewReplacer("\\", "\\\\", "\n", "\\n", "\r", "\\r", ":", "\\c")
 var unescape = strings.NewReplacer("\\\\", "\\", "\\n", "\n", "\\r", "\r", "\\c", ":")
 
-// Append appends an encoded frame to b. headers alternates names and values.
+// NoLength is a value for the header content-length that omits the header. The broker then takes the
+// body for a text.
+const NoLength = "none"
+
+// Append appends an encoded frame to b. headers alternates names and values. A frame with a body
+// gets a content-length, unless that header is given with the value NoLength.
 func Append(b []byte, command string, body []byte, headers ...string) []byte {
 	b = append(append(b, command...), '\n')
+	counted := body != nil
 	for i := 0; i+1 < len(headers); i += 2 {
+		if headers[i] == "content-length" && headers[i+1] == NoLength {
+			counted = false
+			continue
+		}
 		b = append(b, escape.Replace(headers[i])...)
 		b = append(b, ':')
 		b = append(b, escape.Replace(headers[i+1])...)
 		b = append(b, '\n')
 	}
-	if body != nil {
+	if counted {
 		b = append(b, "content-length:"+strconv.Itoa(len(body))+"\n"...)
 	}
 	return append(append(append(b, '\n'), body...), 0)

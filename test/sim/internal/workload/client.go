@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/history"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -174,8 +174,8 @@ func (c *client) awaitAnswers(n int) {
 	}
 }
 
-// submit submits a request to the model, and returns the function that reports its outcome.
-func submit(r *model.Request) func(error) {
+// submit submits a request to the history, and returns the function that reports its outcome.
+func submit(r *history.Request) func(error) {
 	r.Submit()
 	return func(err error) {
 		if err == nil {
@@ -188,7 +188,7 @@ func submit(r *model.Request) func(error) {
 
 // A transaction is a local transaction or an XA branch.
 type transaction struct {
-	*model.Request
+	*history.Request
 	c       *client
 	xa      bool
 	headers []string
@@ -199,7 +199,7 @@ func (c *client) begin(xa bool) *transaction {
 	if xa {
 		name = fmt.Sprint(wire.XAPrefix, c.name, "-", name)
 	}
-	t := &transaction{c.model.Begin(), c, xa, []string{"transaction", name}}
+	t := &transaction{c.history.Begin(), c, xa, []string{"transaction", name}}
 	c.post(nil, "BEGIN", nil, t.headers...)
 	return t
 }

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/history"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -13,7 +13,7 @@ import (
 type consumer struct {
 	*client
 	source  string
-	box     *model.Mailbox
+	box     *history.Target
 	headers []string  // of the SUBSCRIBE
 	late    bool      // it starts after the faults, and finds a backlog
 	rejects bool      // it rejects some messages
@@ -24,12 +24,12 @@ type consumer struct {
 	subscription string // id of the current one
 	cumulative   bool
 	held         []delivery
-	received     []*model.Copy // all deliveries of the subscription
+	received     []*history.Delivery // all deliveries of the subscription
 }
 
 // A delivery is a message that a consumer has not settled.
 type delivery struct {
-	*model.Copy
+	*history.Delivery
 	id string
 }
 
@@ -87,14 +87,14 @@ func (c *consumer) delivered(f *wire.Frame) {
 	if c.protocol == amqp && f.Headers["subscription"] != c.subscription {
 		return // the detach has released the message, and another consumer may already have it
 	}
-	again := f.Headers["redelivered"] == "true"
-	if !again && f.Headers["subscription"] != c.subscription && c.model.Overtaken(c.box, f.Body) {
+	key, again := c.keyOf(f.Body), f.Headers["redelivered"] == "true"
+	if !again && f.Headers["subscription"] != c.subscription && c.history.Overtaken(key, c.box) {
 		return
 	}
-	d := delivery{c.model.Deliver(c.box, c.source, f.Body, again), f.Headers["ack"]}
-	c.logf("receives %v as %s, redelivered %v", d.Message, d.id, again)
+	d := delivery{c.history.Received(history.Delivery{Key: key, Target: c.box, Queue: c.source, Redelivered: again}), f.Headers["ack"]}
+	c.logf("receives %v as %s, redelivered %v", key, d.id, again)
 	if f.Headers["subscription"] == c.subscription {
-		c.held, c.received = append(c.held, d), append(c.received, d.Copy)
+		c.held, c.received = append(c.held, d), append(c.received, d.Delivery)
 	}
 }
 
@@ -122,7 +122,7 @@ func (c *consumer) step() {
 func (c *consumer) resubscribe() {
 	if c.protocol == amqp { // a detach returns the prefetched messages as unread
 		for _, d := range c.received {
-			d.Release()
+			c.history.Unread(d)
 		}
 	}
 	c.post(nil, "UNSUBSCRIBE", nil, "id", c.subscription)
@@ -131,14 +131,14 @@ func (c *consumer) resubscribe() {
 
 // take moves one delivery into a request, or several in the cumulative mode. It returns the id to
 // acknowledge.
-func (c *consumer) take(r *model.Request) string {
+func (c *consumer) take(r *history.Request) string {
 	last := c.Rand.IntN(len(c.held))
 	first, id := last, c.held[last].id
 	if c.cumulative {
 		first = 0
 	}
 	for _, d := range c.held[first : last+1] {
-		r.Ack(d.Copy)
+		r.Ack(d.Delivery)
 	}
 	c.held = slices.Delete(c.held, first, last+1)
 	return id
@@ -146,7 +146,7 @@ func (c *consumer) take(r *model.Request) string {
 
 func (c *consumer) acknowledge() {
 	for n := 1 + c.Rand.IntN(8); n > 0 && len(c.held) > 0 && c.conn != nil; n-- {
-		r := c.model.Begin()
+		r := c.history.Begin()
 		id := c.take(r)
 		c.post(submit(r), "ACK", nil, "id", id)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/console/api"
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/history"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -68,9 +68,9 @@ func (f *flow) client(role string) *client {
 }
 
 // queue returns the route to a new queue.
-func (f *flow) queue(suffix string, rules model.Mailbox) route {
+func (f *flow) queue(suffix string, rules history.Target) route {
 	rules.Name = f.name + suffix
-	return route{destination: "/queue/" + rules.Name, boxes: []*model.Mailbox{&rules}}
+	return route{destination: "/queue/" + rules.Name, boxes: []*history.Target{&rules}}
 }
 
 // producer starts a producer. The caller may change it, because it runs only after Start has returned.
@@ -82,7 +82,7 @@ func (f *flow) producer(to ...route) *producer {
 	return p
 }
 
-// consumer is like producer, for a consumer of the route's first mailbox.
+// consumer is like producer, for a consumer of the route's first target.
 func (f *flow) consumer(of route, headers ...string) *consumer {
 	c := &consumer{client: f.client("c"), source: of.destination, box: of.boxes[0], headers: headers}
 	c.start()
@@ -100,7 +100,7 @@ func (r route) at(destination string) route {
 }
 
 func (f *flow) single() {
-	q := f.queue("", model.Mailbox{Ordered: true})
+	q := f.queue("", history.Target{Ordered: true})
 	f.producer(q)
 	f.producer(q)
 	f.consumer(q)
@@ -108,14 +108,14 @@ func (f *flow) single() {
 
 // backlog keeps large messages in the store while the log moves on.
 func (f *flow) backlog() {
-	q := f.queue("", model.Mailbox{Ordered: true})
+	q := f.queue("", history.Target{Ordered: true})
 	q.padding = 6 << 10
 	f.producer(q)
 	f.consumer(q).late = true
 }
 
 func (f *flow) shared() {
-	q := f.queue("", model.Mailbox{})
+	q := f.queue("", history.Target{})
 	f.producer(q, q, q.with("JMSXGroupID", "g"), q.with("JMSXGroupID", "h"))
 	for range 3 {
 		f.consumer(q)
@@ -123,7 +123,7 @@ func (f *flow) shared() {
 }
 
 func (f *flow) selected() {
-	x, y := f.queue("", model.Mailbox{Ordered: true}), f.queue("", model.Mailbox{Ordered: true})
+	x, y := f.queue("", history.Target{Ordered: true}), f.queue("", history.Target{Ordered: true})
 	f.producer(x.with("kind", "x"), y.with("kind", "y"))
 	f.consumer(x, "selector", "kind = 'x'")
 	f.consumer(y, "selector", "kind = 'y'")
@@ -131,7 +131,7 @@ func (f *flow) selected() {
 
 // fanout sends to two queues at once. A wildcard consumer reads one of them and a third queue.
 func (f *flow) fanout() {
-	a, b := f.queue(".a", model.Mailbox{Ordered: true}), f.queue(".b.x", model.Mailbox{Ordered: true})
+	a, b := f.queue(".a", history.Target{Ordered: true}), f.queue(".b.x", history.Target{Ordered: true})
 	both := route{destination: a.destination + "," + b.boxes[0].Name, boxes: append(a.boxes, b.boxes...)}
 	f.producer(both, b.at("/queue/"+f.name+".b.y")).protocol = openWire
 	f.consumer(a)
@@ -140,13 +140,13 @@ func (f *flow) fanout() {
 
 // topic has a durable subscriber and an MQTT session, and publishers of MQTT and another protocol.
 func (f *flow) topic() {
-	t := f.queue("", model.Mailbox{Ordered: true}).at("/topic/" + f.name)
+	t := f.queue("", history.Target{Ordered: true}).at("/topic/" + f.name)
 	durable := f.consumer(t, "activemq.subscriptionName", "durable")
 	newDevice := func(role string) *device {
 		return &device{Workload: f.Workload, name: f.clientName(role), topic: strings.ReplaceAll(f.name, ".", "/"), qos: oneOf[byte](f.Workload, 1, 2, 2)}
 	}
 	sub, pub := newDevice("c"), newDevice("p")
-	sub.box, sub.received = &model.Mailbox{Name: sub.name, Ordered: true}, map[uint16]*model.Request{}
+	sub.box, sub.received = &history.Target{Name: sub.name, Ordered: true}, map[uint16]*history.Request{}
 	t.boxes = append(t.boxes, sub.box)
 	ready := func() bool { return durable.subscribed && sub.subscribed }
 	spawn(f.consuming, sub.name, sub.subscribe)
@@ -157,7 +157,7 @@ func (f *flow) topic() {
 
 // pipeline consumes and sends in one transaction, which is local or XA.
 func (f *flow) pipeline() {
-	in, out := f.queue(".in", model.Mailbox{}), f.queue(".out", model.Mailbox{})
+	in, out := f.queue(".in", history.Target{}), f.queue(".out", history.Target{})
 	p := f.producer(in)
 	if p.xa = p.protocol == openWire; p.xa {
 		p.useXA()
@@ -177,7 +177,7 @@ func (c *client) useXA() { c.fragile, c.refusals = true, append(c.refusals, "XAE
 
 // limited fills a short queue. STOMP closes the connection at the limit, which keeps the order.
 func (f *flow) limited() {
-	q := f.queue("", model.Mailbox{Ordered: true, Limited: true})
+	q := f.queue("", history.Target{Ordered: true, Limited: true})
 	q.small = true
 	p := f.producer(q)
 	if p.fragile, p.refusals = true, []string{"limit", "ResourceAllocation"}; p.resends || f.chance(2) {
@@ -195,7 +195,7 @@ func (f *flow) limited() {
 // deadLetters rejects messages and lets them expire. An operator may retry them.
 func (f *flow) deadLetters() {
 	retries := f.chance(2)
-	q := f.queue("", model.Mailbox{Moved: retries})
+	q := f.queue("", history.Target{Unflagged: retries})
 	expiring := q
 	expiring.lifetime = 2 * time.Second
 	f.producer(q, q, expiring)
@@ -207,7 +207,7 @@ func (f *flow) deadLetters() {
 }
 
 func (f *flow) scheduled() {
-	q := f.queue("", model.Mailbox{})
+	q := f.queue("", history.Target{})
 	q.delay = 3 * time.Second
 	f.producer(q)
 	f.consumer(q)
@@ -240,7 +240,7 @@ func (f *flow) canceled() {
 // private sends to the client's own temporary queue or non-durable subscription. The messages must
 // arrive as long as the connection stays open.
 func (f *flow) private() {
-	c := &consumer{client: f.client("c"), box: new(model.Mailbox)}
+	c := &consumer{client: f.client("c"), box: new(history.Target)}
 	p := &producer{client: c.client, volatile: true}
 	c.fragile = f.Crashes // a disconnect reports the loss of its messages
 	kind := "/topic/"
@@ -250,8 +250,8 @@ func (f *flow) private() {
 	spawn(f.consuming, c.name, func() {
 		for !closed(f.drained) {
 			if c.connect() {
-				c.box.Deleted = true
-				q := f.queue("."+c.newID(), model.Mailbox{Ordered: true})
+				f.history.Emptied(c.box)
+				q := f.queue("."+c.newID(), history.Target{Ordered: true})
 				c.box, c.source = q.boxes[0], kind+q.boxes[0].Name
 				p.routes = []route{q.at(c.source)}
 				c.subscribe()
@@ -274,13 +274,13 @@ func (f *flow) private() {
 // async sends without confirmations. A planned operation must not lose such a message, even if an
 // open browser forces a disconnect.
 func (f *flow) async() {
-	q := f.queue("", model.Mailbox{Ordered: !f.Crashes})
+	q := f.queue("", history.Target{Ordered: !f.Crashes})
 	f.consumer(q)
 	p := &producer{client: f.client("p"), routes: []route{q}, volatile: true}
 	browses := f.chance(2)
 	p.protocol, p.fragile, p.receive = openWire, browses, func(*wire.Frame) {}
 	send := func() {
-		r := f.model.Begin()
+		r := f.history.Begin()
 		body, headers := p.compose(r)
 		if r.Submit(); !f.Crashes {
 			r.Confirm()
@@ -308,7 +308,7 @@ func (f *flow) async() {
 // moved lets an operator move messages back and forth between two queues. The second queue may be
 // too short, and must not drop messages to make room.
 func (f *flow) moved() {
-	q := f.queue(".a", model.Mailbox{Moved: true})
+	q := f.queue(".a", history.Target{Unflagged: true})
 	f.producer(q)
 	f.consumer(q).late = f.chance(2)
 	other := f.name + oneOf(f.Workload, ".b", ".b", ".short")
@@ -327,7 +327,7 @@ func (f *flow) shuttle(from, to string) {
 // purged lets an operator purge and remove messages, delete their queue, and restore all of them from the bin.
 func (f *flow) purged() {
 	late := f.chance(2)
-	q := f.queue("", model.Mailbox{Moved: true, Repeats: !late}) // a purge includes the messages that consumers hold
+	q := f.queue("", history.Target{Unflagged: true, Repeats: !late}) // a purge includes the messages that consumers hold
 	p := f.producer(q)
 	p.fragile, p.refusals = true, []string{"deleted", "Invalid destination", "In use"} // a send or commit can lose the race with a slow deletion
 	c := f.consumer(q)
@@ -363,7 +363,7 @@ func (f *flow) purged() {
 
 // bridged sends messages across the bridge in both directions.
 func (f *flow) bridged() {
-	out, in := f.queue(".out", model.Mailbox{}), f.queue(".in", model.Mailbox{})
+	out, in := f.queue(".out", history.Target{}), f.queue(".in", history.Target{})
 	f.forwarded = out.boxes[0]
 	near, far := f.producer(out), f.producer(in)
 	if f.Crashes { // a broker remembers the forwarded non-persistent messages only in memory

@@ -6,8 +6,9 @@ import (
 	"slices"
 	"time"
 
-	wire "github.com/quorate/quorate/internal/codec/mqtt"
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/codec/mqtt"
+	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
 // A device is an MQTT 3.1.1 client with a persistent session. It either publishes or subscribes.
@@ -16,11 +17,11 @@ type device struct {
 	name, topic string
 	qos         byte
 
-	conn       net.Conn // nil while it is disconnected
+	conn       *wire.MQTTConn // nil while it is disconnected
 	subscribed bool
 
-	box      *model.Mailbox
-	received map[uint16]*model.Request // the QoS 2 deliveries that await PUBREL
+	box      *history.Target
+	received map[uint16]*history.Request // the QoS 2 deliveries that await PUBREL
 
 	stream   int
 	inFlight []*publication
@@ -28,12 +29,10 @@ type device struct {
 
 // A publication is a PUBLISH whose exchange is not complete.
 type publication struct {
-	wire.Publish
-	request  *model.Request
+	mqtt.Publish
+	request  *history.Request
 	released bool
 }
-
-const mqttTimeout = 3 * time.Second
 
 // connect opens a connection and returns true, unless the device has one.
 func (d *device) connect() bool {
@@ -41,23 +40,13 @@ func (d *device) connect() bool {
 		return false
 	}
 	d.redial(d.Cluster, func(host string) (err error) {
-		if d.conn, err = net.Dial("tcp", net.JoinHostPort(host, "1883")); err != nil {
+		if d.conn, err = wire.DialMQTT(net.JoinHostPort(host, "1883"), 2*time.Second, mqtt.Connect{ClientID: d.name}); err != nil {
 			return err
 		}
-		d.write(&wire.Connect{Version: wire.V311, ClientID: d.name})
-		r := wire.NewReader(d.conn, 1<<20)
-		_ = d.conn.SetDeadline(time.Now().Add(mqttTimeout))
-		p, _ := r.Read()
-		ack, ok := p.(*wire.Connack)
-		if !ok || ack.Code != wire.Accepted {
-			d.disconnect()
-			return errDisconnected
-		}
-		if d.Logf(d.name, "connects to %s with MQTT", host); d.subscribed && !ack.Present {
+		if d.Logf(d.name, "connects to %s with MQTT", host); d.subscribed && !d.conn.SessionPresent {
 			d.Fail("the session of %s is lost", d.name)
 		}
-		_ = d.conn.SetDeadline(time.Time{})
-		go d.read(d.conn, r, host)
+		go d.read(d.conn, host)
 		return nil
 	})
 	return true
@@ -71,15 +60,15 @@ func (d *device) disconnect() {
 	}
 }
 
-func (d *device) write(p wire.Packet) {
+func (d *device) write(p mqtt.Packet) {
 	if d.conn != nil {
-		_, _ = d.conn.Write(p.Append(nil, wire.V311)) // read notices a broken connection
+		_ = d.conn.Write(p) // read notices a broken connection
 	}
 }
 
-func (d *device) read(conn net.Conn, r *wire.Reader, host string) {
+func (d *device) read(conn *wire.MQTTConn, host string) {
 	for {
-		p, err := r.Read()
+		p, err := conn.Read()
 		if conn != d.conn {
 			return
 		}
@@ -91,11 +80,11 @@ func (d *device) read(conn net.Conn, r *wire.Reader, host string) {
 			return
 		}
 		switch p := p.(type) {
-		case *wire.Suback:
-			d.subscribed = p.Codes[0] == wire.Code(d.qos)
-		case *wire.Publish:
+		case *mqtt.Suback:
+			d.subscribed = p.Codes[0] == mqtt.Code(d.qos)
+		case *mqtt.Publish:
 			d.delivered(p)
-		case *wire.Ack:
+		case *mqtt.Ack:
 			d.Logf(d.name, "receives %v %d", p.Kind, p.ID)
 			d.acknowledged(p)
 		}
@@ -103,11 +92,11 @@ func (d *device) read(conn net.Conn, r *wire.Reader, host string) {
 }
 
 // delivered passes a message to the application. With QoS 2, the application gets no redelivery.
-func (d *device) delivered(p *wire.Publish) {
+func (d *device) delivered(p *mqtt.Publish) {
 	if p.QoS < 2 || d.received[p.ID] == nil {
-		c := d.model.Deliver(d.box, d.topic, p.Payload, p.Dup && p.QoS < 2)
-		d.Logf(d.name, "receives %v as %d, QoS %d, duplicate %v", c.Message, p.ID, p.QoS, p.Dup)
-		r := d.model.Begin()
+		c := d.history.Received(history.Delivery{Key: d.keyOf(p.Payload), Target: d.box, Queue: d.topic, Redelivered: p.Dup && p.QoS < 2})
+		d.Logf(d.name, "receives %v as %d, QoS %d, duplicate %v", c.Key, p.ID, p.QoS, p.Dup)
+		r := d.history.Begin()
 		r.Ack(c)
 		if r.Submit(); p.QoS == 2 {
 			d.received[p.ID] = r
@@ -117,19 +106,19 @@ func (d *device) delivered(p *wire.Publish) {
 	case !closed(d.finishing) && d.chance(50):
 		d.disconnect()
 	case p.QoS == 1:
-		d.write(&wire.Ack{Kind: wire.TypePuback, ID: p.ID})
+		d.write(&mqtt.Ack{Kind: mqtt.TypePuback, ID: p.ID})
 	case p.QoS == 2:
-		d.write(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
+		d.write(&mqtt.Ack{Kind: mqtt.TypePubrec, ID: p.ID})
 	}
 }
 
-func (d *device) acknowledged(a *wire.Ack) {
-	if a.Kind == wire.TypePubrel {
+func (d *device) acknowledged(a *mqtt.Ack) {
+	if a.Kind == mqtt.TypePubrel {
 		if r := d.received[a.ID]; r != nil {
 			r.Confirm()
 		}
 		delete(d.received, a.ID)
-		d.write(&wire.Ack{Kind: wire.TypePubcomp, ID: a.ID})
+		d.write(&mqtt.Ack{Kind: mqtt.TypePubcomp, ID: a.ID})
 		return
 	}
 	i := d.find(a.ID)
@@ -139,7 +128,7 @@ func (d *device) acknowledged(a *wire.Ack) {
 	p := d.inFlight[i]
 	p.request.Confirm()
 	d.Confirmed()
-	if p.released = true; a.Kind == wire.TypePubrec {
+	if p.released = true; a.Kind == mqtt.TypePubrec {
 		d.send(p)
 	} else {
 		d.inFlight = slices.Delete(d.inFlight, i, i+1)
@@ -152,7 +141,7 @@ func (d *device) find(id uint16) int {
 
 func (d *device) send(p *publication) {
 	if p.released {
-		d.write(&wire.Ack{Kind: wire.TypePubrel, ID: p.ID})
+		d.write(&mqtt.Ack{Kind: mqtt.TypePubrel, ID: p.ID})
 		return
 	}
 	d.write(&p.Publish)
@@ -162,13 +151,13 @@ func (d *device) send(p *publication) {
 func (d *device) subscribe() {
 	for ; !closed(d.drained); time.Sleep(d.upTo(300 * ms)) {
 		if d.connect() && (!d.subscribed || d.chance(3)) {
-			d.write(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: d.topic, QoS: d.qos}}})
+			d.write(&mqtt.Subscribe{ID: 1, Filters: []mqtt.Filter{{Topic: d.topic, QoS: d.qos}}})
 		}
 	}
 	d.disconnect()
 }
 
-func (d *device) publish(ready func() bool, to []*model.Mailbox) {
+func (d *device) publish(ready func() bool, to []*history.Target) {
 	for !ready() {
 		time.Sleep(50 * ms)
 	}
@@ -178,14 +167,14 @@ func (d *device) publish(ready func() bool, to []*model.Mailbox) {
 		}
 		sent++
 		m := d.newMessage(fmt.Sprint(d.name, "/", d.stream), true)
-		p := &publication{request: d.model.Begin()}
-		p.request.Send(m, to...)
+		p := &publication{request: d.history.Begin()}
+		p.request.Send(m.Message, to...)
 		p.request.Submit()
-		p.Publish = wire.Publish{Topic: d.topic, QoS: d.qos, ID: 1, Payload: m.Body()}
+		p.Publish = mqtt.Publish{Topic: d.topic, QoS: d.qos, ID: 1, Payload: m.body()}
 		for d.find(p.ID) >= 0 { // reuse identifiers as soon as possible
 			p.ID++
 		}
-		d.Logf(d.name, "publishes %v as %d, QoS %d", m, p.ID, p.QoS)
+		d.Logf(d.name, "publishes %v as %d, QoS %d", m.Key, p.ID, p.QoS)
 		d.inFlight = append(d.inFlight, p)
 		if d.send(p); d.chance(40) {
 			d.disconnect()

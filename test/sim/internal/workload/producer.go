@@ -6,16 +6,16 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/history"
 )
 
 // maxMessages bounds the messages of one producer, and with them the cost of a round.
 const maxMessages = 300
 
-// A route is a destination with the mailboxes that receive its messages.
+// A route is a destination with the targets that receive its messages.
 type route struct {
 	destination string
-	boxes       []*model.Mailbox
+	boxes       []*history.Target
 	headers     []string
 	small       bool          // no message has more than 4 KB
 	padding     int           // added to the size of each message
@@ -39,7 +39,7 @@ type producer struct {
 
 // A resend is a message that its producer repeats until it is confirmed.
 type resend struct {
-	request *model.Request
+	request *history.Request
 	body    []byte
 	headers []string
 }
@@ -77,7 +77,7 @@ func (p *producer) step() {
 	switch n := 1 + p.Rand.IntN(4); {
 	case p.resends:
 		for ; n > 0 && len(p.unconfirmed) < 16; n-- {
-			r := &resend{request: p.model.Begin()}
+			r := &resend{request: p.history.Begin()}
 			r.body, r.headers = p.compose(r.request)
 			r.headers = append(r.headers, "quorate-producer", p.name, "quorate-sequence", strconv.Itoa(p.sent))
 			r.request.Submit()
@@ -97,15 +97,14 @@ func (p *producer) step() {
 }
 
 // compose adds a new message to a request, and returns the content of its frame.
-func (p *producer) compose(r *model.Request) (body []byte, headers []string) {
+func (p *producer) compose(r *history.Request) (body []byte, headers []string) {
 	p.sent++
 	to := oneOf(p.Workload, p.routes...)
 	m := p.newMessage(fmt.Sprint(p.name, "/", p.stream, to.destination), !p.volatile || p.chance(2))
-	if m.Size += to.padding; to.small {
-		m.Size = p.Rand.IntN(4 << 10)
+	if m.size += to.padding; to.small {
+		m.size = p.Rand.IntN(4 << 10)
 	}
-	r.Send(m, to.boxes...)
-	headers = append([]string{"destination", to.destination, "persistent", strconv.FormatBool(m.Persistent)}, to.headers...)
+	headers = append([]string{"destination", to.destination, "persistent", strconv.FormatBool(!m.Volatile)}, to.headers...)
 	if to.delay > 0 {
 		delay := p.upTo(to.delay).Truncate(ms)
 		m.Due = time.Now().Add(delay).Truncate(ms)
@@ -114,11 +113,12 @@ func (p *producer) compose(r *model.Request) (body []byte, headers []string) {
 	if to.lifetime > 0 {
 		headers = append(headers, "expires", fmt.Sprint(time.Now().Add(p.upTo(to.lifetime)).UnixMilli()))
 	}
-	return m.Body(), headers
+	r.Send(m.Message, to.boxes...)
+	return m.body(), headers
 }
 
 func (p *producer) send() {
-	r := p.model.Begin()
+	r := p.history.Begin()
 	body, headers := p.compose(r)
 	report := submit(r)
 	p.post(func(err error) {

@@ -4,20 +4,21 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/history"
 )
 
 // Stock fills a new queue that has little memory, so that the messages reach the disk. It returns their
 // bodies, and a function that starts the queue's consumer.
 func (w *Workload) Stock(persistent bool) (bodies [][]byte, consume func()) {
 	f := &flow{Workload: w, name: fmt.Sprint("stock.", w.Rand.Uint32())}
-	q, c := f.queue("", model.Mailbox{Ordered: true}), f.client("p")
+	q, c := f.queue("", history.Target{Ordered: true}), f.client("p")
 	c.connect()
 	for range 60 {
-		r, m := w.model.Begin(), &model.Message{Stream: c.name, Persistent: persistent, Size: 6 << 10}
-		r.Send(m, q.boxes...)
-		bodies = append(bodies, m.Body())
-		c.post(submit(r), "SEND", m.Body(), "destination", q.destination, "persistent", strconv.FormatBool(persistent))
+		r, m := w.history.Begin(), w.newMessage(c.name, persistent)
+		m.size = 6 << 10
+		r.Send(m.Message, q.boxes...)
+		bodies = append(bodies, m.body())
+		c.post(submit(r), "SEND", m.body(), "destination", q.destination, "persistent", strconv.FormatBool(persistent))
 	}
 	c.awaitAnswers(0)
 	c.disconnect()

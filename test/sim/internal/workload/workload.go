@@ -1,5 +1,5 @@
 // Package workload runs the applications and operators of a simulated cluster. They use only the
-// client ports and the management API, and report what they see to the reference model.
+// client ports and the management API, and report what they see to a history, which checks it.
 //
 // The package uses no locks, because its goroutines yield only when they block.
 package workload
@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
-	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/history"
 )
 
 const ms = time.Millisecond
@@ -36,7 +36,9 @@ type Config struct {
 	Pause   time.Duration // longest usual time between two steps of a client
 	Crashes bool          // the round has other faults than planned operations
 
-	Takeovers bool // see model.Model
+	// Takeovers means that a login ends the client's previous connection at once. If the master then fails
+	// without logging that, its successor executes the acknowledgements that an edge still holds.
+	Takeovers bool
 
 	// Keeps reports whether a host must keep its client connections open at present.
 	Keeps     func(host string) bool
@@ -48,14 +50,15 @@ type Config struct {
 // A Workload is the traffic of one round.
 type Workload struct {
 	Config
-	model     *model.Model
+	history   *history.History
+	messages  []*message
 	producing map[string]bool // the clients that end by themselves after Finish has begun
 	consuming map[string]bool // the other clients
 	finishing chan struct{}
 	drained   chan struct{}
 	hurry     chan struct{} // closed and replaced by Hurry
 	busyUntil time.Time
-	forwarded *model.Mailbox // the queue that a bridge forwards to the remote broker; may be nil
+	forwarded *history.Target // the queue that a bridge forwards to the remote broker; may be nil
 }
 
 // ClusterRecovered lets the bridge repeat its messages of this round, because a recovered cluster cannot rule out
@@ -68,8 +71,12 @@ func (w *Workload) ClusterRecovered() {
 
 // Start starts the clients of a few random flows.
 func Start(cfg Config) *Workload {
+	rules := history.Rules{
+		Simulated: true, Delayed: true, LateAcks: cfg.Takeovers && cfg.Crashes,
+		Fail: func(violation string) { cfg.Fail("%s", violation) },
+	}
 	w := &Workload{
-		Config: cfg, model: &model.Model{Fail: cfg.Fail, Crashes: cfg.Crashes, Takeovers: cfg.Takeovers}, producing: map[string]bool{}, consuming: map[string]bool{},
+		Config: cfg, history: history.Under(rules), producing: map[string]bool{}, consuming: map[string]bool{},
 		finishing: make(chan struct{}), drained: make(chan struct{}), hurry: make(chan struct{}),
 	}
 	for _, i := range w.Rand.Perm(len(flows))[:2+w.Rand.IntN(3)] {
@@ -96,8 +103,8 @@ func (w *Workload) Finish(idle, empty func() error) {
 	w.await(func() error { return stillRunning(w.producing) })
 	drained := func() error {
 		err := errors.Join(w.Cluster.checkDrained(), w.Remote.checkDrained())
-		if missing := w.model.Missing(); err == nil && len(missing) > 0 {
-			err = fmt.Errorf("%d messages are lost, first %v", len(missing), missing[0])
+		if missing := w.history.Missing(); err == nil && len(missing) > 0 {
+			err = fmt.Errorf("%d messages are lost, such as %s", len(missing), w.history.Timeline(missing[0]))
 		}
 		return err
 	}
@@ -200,13 +207,4 @@ func (w *Workload) redial(s *Site, dial func(host string) error) {
 	for i, began := w.Rand.IntN(len(s.Hosts)), time.Now(); dial(s.Hosts[i%len(s.Hosts)]) != nil; i++ {
 		time.Sleep(w.upTo(min(10*ms+time.Since(began)/2, time.Second)))
 	}
-}
-
-// newMessage returns a message of a random size.
-func (w *Workload) newMessage(stream string, persistent bool) *model.Message {
-	size := w.Rand.IntN(1 << w.Rand.IntN(13))
-	if w.chance(300) {
-		size = 70 << 10
-	}
-	return &model.Message{Stream: stream, Persistent: persistent, Size: size}
 }

@@ -1,10 +1,14 @@
 package resident
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/quorate/quorate/internal/testkit/history"
 )
 
 // A request is a frame that awaits its receipt.
@@ -21,49 +25,48 @@ type audit struct {
 	pending   map[string]request // by receipt id
 	sent      int                // number of the last message
 	delivered int                // highest number that was delivered
-	skipped   map[int]bool       // unconfirmed messages that a later one has overtaken
-	confirmed map[int]bool       // confirmed messages that are not delivered yet
+	history   *history.History
+	violation error // the first one that the history has found
 }
 
+// An audit's history has one queue and one connection.
+const ownQueue = "its queue"
+
+var ownConn = history.Conn{Name: "its producer", Addr: "the same node"}
+
+func key(seq int) history.Key { return history.Key{Producer: "message", Seq: seq} }
+
 func newAudit() *audit {
-	return &audit{pending: map[string]request{}, skipped: map[int]bool{}, confirmed: map[int]bool{}}
+	a := &audit{pending: map[string]request{}}
+	a.history = history.Under(history.Rules{Steady: true, Fail: func(text string) { a.violation = cmp.Or(a.violation, errors.New(text)) }})
+	a.history.Subscribed(key(0).Producer, ownQueue, ownConn)
+	return a
+}
+
+// send records the next message.
+func (a *audit) send() {
+	a.sent++
+	a.history.Sent(key(a.sent))
 }
 
 // receipt records a receipt and returns its request.
 func (a *audit) receipt(id string) (request, error) {
 	q, ok := a.pending[id]
-	delete(a.pending, id)
-	switch {
-	case !ok:
+	if !ok {
 		return q, fmt.Errorf("duplicate: receipt %q answers no open request", id)
-	case a.skipped[q.seq]:
-		return q, fmt.Errorf("gap: message %d is confirmed, but %d was delivered without it", q.seq, a.delivered)
-	case q.seq > a.delivered:
-		a.confirmed[q.seq] = true
 	}
-	return q, nil
+	delete(a.pending, id)
+	if q.seq > 0 {
+		a.history.Confirmed(key(q.seq))
+	}
+	return q, a.violation
 }
 
-// delivery records a message. A gap is reported only once the missing message is confirmed, because
-// the broker may still refuse that message.
+// delivery records a message. It withholds the redelivered flag from the history.
 func (a *audit) delivery(seq int) error {
-	switch {
-	case seq < 1 || seq > a.sent:
-		return fmt.Errorf("invented: message %d was never sent", seq)
-	case a.skipped[seq]:
-		return fmt.Errorf("order: message %d was delivered after %d", seq, a.delivered)
-	case seq <= a.delivered:
-		return fmt.Errorf("duplicate: message %d was delivered again after %d", seq, a.delivered)
-	}
-	for n := a.delivered + 1; n < seq; n++ {
-		if a.confirmed[n] {
-			return fmt.Errorf("gap: message %d was delivered before the confirmed message %d", seq, n)
-		}
-		a.skipped[n] = true
-	}
-	delete(a.confirmed, seq)
-	a.delivered = seq
-	return nil
+	a.history.Taking(a.history.Received(history.Delivery{Key: key(seq), Queue: ownQueue, Conn: ownConn}))
+	a.delivered = max(a.delivered, seq)
+	return a.violation
 }
 
 // waitingFor describes what the connection has awaited since the given time, when message seq was

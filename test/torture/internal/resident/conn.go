@@ -101,7 +101,7 @@ func (c *conn) step() (b []byte) {
 	}
 	send := len(a.pending) < window && a.sent-a.delivered < window
 	if send {
-		a.sent++
+		a.send()
 	}
 	seq := strconv.Itoa(a.sent)
 	if send && a.sent%txInterval == 0 {

@@ -13,16 +13,16 @@ func TestAudit(t *testing.T) {
 	for events, want := range map[string]string{
 		"r1 d1 d2 r2 r3 d3": "",
 		"d2 r2":             "", // the broker may still refuse message 1
-		"r1 d1 d1":          "duplicate: message 1",
+		"r1 d1 d1":          "duplicated: message:1",
 		"r1 r1":             "duplicate: receipt",
-		"r1 r2 d2":          "gap",
-		"d2 r1":             "gap",
+		"r1 r2 d2":          "skipped: message:1",
+		"d2 r1":             "skipped: message:1",
 		"d2 d1":             "order",
 		"d4":                "invented",
 	} {
 		a := newAudit()
 		for a.sent < 3 {
-			a.sent++
+			a.send()
 			a.pending[strconv.Itoa(a.sent)] = request{seq: a.sent}
 		}
 		var err error

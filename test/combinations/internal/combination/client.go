@@ -78,7 +78,7 @@ func (r *Runner) dialSender(ctx context.Context, addr string, s Settings) (sende
 	case "mqtt":
 		return dialMQTT(ctx, addr, "", s)
 	}
-	return dialSTOMP(ctx, addr, "", s.is("transaction=local"))
+	return dialSTOMP(addr, "", s.is("transaction=local"))
 }
 
 func (r *Runner) dialReceiver(ctx context.Context, addr string, sub subscription) (receiver, error) {
@@ -95,7 +95,7 @@ func (r *Runner) dialReceiver(ctx context.Context, addr string, sub subscription
 	case "mqtt":
 		c, err = dialMQTT(ctx, addr, sub.clientID, s)
 	default:
-		c, err = dialSTOMP(ctx, addr, sub.clientID, s.is("ack=transacted"))
+		c, err = dialSTOMP(addr, sub.clientID, s.is("ack=transacted"))
 	}
 	if err != nil {
 		return nil, err

@@ -128,7 +128,7 @@ var archiveQueue = destination{name: archive}
 
 func (r *run) archive(*quorate, Step) error {
 	e := r.ledger.add()
-	e.expect(archiveQueue.String(), 1, true)
+	r.ledger.expect(e, archiveQueue.String(), 1, true)
 	r.sendPlain(0, e, outgoing{to: archiveQueue, body: e.body})
 	r.operator.archived = append(r.operator.archived, e)
 	return nil
@@ -139,7 +139,7 @@ func (r *run) copy(*quorate, Step) error {
 		return r.command(ctx, r.brokers[0].(*quorate), archive, "copy", operatedQueue(r.Settings))
 	})
 	for _, e := range r.operator.archived {
-		e.expect(r.consumers[0].target, 1, err == nil)
+		r.ledger.expect(e, r.consumers[0].target, 1, err == nil && e.sent == confirmed)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func deadLetterQueues(pending map[string]int) (queues []string) {
 
 func (r *run) sendOld(*quorate, Step) error {
 	e := r.ledger.add()
-	e.expect(r.consumers[0].target, 1, true)
+	r.ledger.expect(e, r.consumers[0].target, 1, true)
 	e.maybeAtOldBroker = r.is(networked)
 	r.sendPlain(r.oldBroker(), e, outgoing{to: destination{name: operatedQueue(r.Settings)}, body: e.body})
 	r.operator.unmigrated = true

@@ -2,8 +2,8 @@
 //
 // A [Generator] chooses a value for each feature and turns the choice into a [Scenario]: settings
 // and a list of steps. A [Runner] starts brokers for the scenario, performs the steps with real
-// clients, and drains every queue and subscription. A ledger records the messages that the clients
-// sent and received, and reports each message that it cannot account for as a [Finding]. [Shrink]
+// clients, and drains every queue and subscription. Package history compares the expected copies of
+// each message with those that the clients received, and each violation becomes a [Finding]. [Shrink]
 // reduces a failing scenario, and [Search] does all of this for many scenarios at once.
 //
 // Every step is allowed in every state. A step that does not apply does nothing, so any subset of a

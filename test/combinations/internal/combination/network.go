@@ -85,7 +85,7 @@ func (r *run) startBrokers() error {
 
 // withSTOMP calls f with a new STOMP connection that no event cuts.
 func (r *run) withSTOMP(ctx context.Context, broker int, clientID string, f func(*stompClient) error) error {
-	c, err := dialSTOMP(ctx, r.stableProxies[broker].addr(), clientID, false)
+	c, err := dialSTOMP(r.stableProxies[broker].addr(), clientID, false)
 	if err != nil {
 		return err
 	}

@@ -3,22 +3,17 @@ package combination
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"time"
 
-	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
 // A stompClient speaks STOMP 1.2 and asks for a receipt for every frame.
 type stompClient struct {
-	conn       net.Conn
+	conn       *wire.Client
 	transacted bool
-	inbox      chan frame.Frame
-	replies    chan frame.Frame
-	ended      chan struct{}
 
 	ackMode      string
 	held         []string // the ack headers of the received messages
@@ -32,67 +27,27 @@ var (
 	errMustReconnect = errors.New("redelivery requires a new connection")
 )
 
-func dialSTOMP(ctx context.Context, addr, clientID string, transacted bool) (*stompClient, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+func dialSTOMP(addr, clientID string, transacted bool) (*stompClient, error) {
+	conn, err := wire.DialClient(addr, withValues("heart-beat", wire.NoHeartBeats, "client-id", clientID)...)
 	if err != nil {
 		return nil, err
 	}
-	c := &stompClient{conn: conn, transacted: transacted,
-		inbox: make(chan frame.Frame, inboxSize), replies: make(chan frame.Frame, inboxSize), ended: make(chan struct{})}
-	go c.read()
-	if err := c.request(ctx, frame.Connect, "", "accept-version", "1.2", "host", "localhost", "client-id", clientID); err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return c, nil
+	return &stompClient{conn: conn, transacted: transacted}, nil
 }
 
-func (c *stompClient) read() {
-	defer close(c.ended)
-	r := frame.NewReader(c.conn)
-	r.SetVersion(frame.V12)
-	for {
-		f, err := r.Read()
-		if err != nil {
-			return
-		}
-		to := c.replies
-		if f.Command == frame.Message {
-			to = c.inbox
-		}
-		select {
-		case to <- frame.Frame{Command: f.Command, Headers: slices.Clone(f.Headers), Body: f.Body}:
-		default:
-			return
-		}
-	}
-}
-
-// request sends a frame and waits for the reply. Headers with an empty value are left out.
-func (c *stompClient) request(ctx context.Context, command, body string, headers ...string) error {
-	f := frame.Frame{Command: command, Body: []byte(body)}
-	if command != frame.Connect {
-		headers = append(headers, "receipt", "r")
-	}
+// withValues leaves out the headers with an empty value.
+func withValues(headers ...string) (kept []string) {
 	for h := range slices.Chunk(headers, 2) {
 		if h[1] != "" {
-			f.Headers = append(f.Headers, frame.Header{Name: h[0], Value: h[1]})
+			kept = append(kept, h...)
 		}
 	}
-	if _, err := c.conn.Write(f.Append(nil, frame.V12)); err != nil {
-		return err
-	}
-	select {
-	case reply := <-c.replies:
-		if reply.Command == frame.Error {
-			return fmt.Errorf("%s: %s", command, reply.Value("message"))
-		}
-		return nil
-	case <-c.ended:
-		return fmt.Errorf("%s: %w", command, errConnectionLost)
-	case <-ctx.Done():
-		return fmt.Errorf("%s: %w", command, ctx.Err())
-	}
+	return kept
+}
+
+// request sends a frame with a text, and waits for the reply.
+func (c *stompClient) request(ctx context.Context, command, body string, headers ...string) error {
+	return c.conn.Do(ctx, command, []byte(body), append(withValues(headers...), "content-length", wire.NoLength)...)
 }
 
 func stompName(d destination) string { return "/" + d.kind() + "/" + d.name }
@@ -103,7 +58,7 @@ func (c *stompClient) begin(ctx context.Context) error {
 	}
 	c.transactions++
 	c.transaction = strconv.Itoa(c.transactions)
-	return c.request(ctx, frame.Begin, "", "transaction", c.transaction)
+	return c.request(ctx, "BEGIN", "", "transaction", c.transaction)
 }
 
 func (c *stompClient) end(ctx context.Context, command string) error {
@@ -131,7 +86,7 @@ func (c *stompClient) send(ctx context.Context, m outgoing) (string, error) {
 	for name, value := range m.properties {
 		headers = append(headers, name, value)
 	}
-	return "", c.request(ctx, frame.Send, m.body, headers...)
+	return "", c.request(ctx, "SEND", m.body, headers...)
 }
 
 func (c *stompClient) subscribe(ctx context.Context, sub subscription) error {
@@ -149,22 +104,22 @@ func (c *stompClient) subscribe(ctx context.Context, sub subscription) error {
 	if sub.options.is("prefetch=1") {
 		headers = append(headers, "activemq.prefetchSize", "1")
 	}
-	return c.request(ctx, frame.Subscribe, "", headers...)
+	return c.request(ctx, "SUBSCRIBE", "", headers...)
 }
 
-func (c *stompClient) receive(_ context.Context, wait time.Duration) (string, error) {
-	if f, ok := next(c.inbox, wait); ok {
-		if c.ackMode != "auto" {
-			c.held = append(c.held, f.Value("ack"))
-		}
-		return string(f.Body), nil
-	}
-	select {
-	case <-c.ended:
-		return "", errConnectionLost
-	default:
+func (c *stompClient) receive(ctx context.Context, wait time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	f, err := c.conn.Next(ctx, "1")
+	if errors.Is(err, context.DeadlineExceeded) {
 		return "", nil
+	} else if err != nil {
+		return "", err
 	}
+	if c.ackMode != "auto" {
+		c.held = append(c.held, f.Headers["ack"])
+	}
+	return string(f.Body), nil
 }
 
 // answer sends ACK or NACK for the held messages.
@@ -174,7 +129,7 @@ func (c *stompClient) answer(ctx context.Context, command string) error {
 	if len(held) == 0 {
 		return nil
 	}
-	if c.ackMode == "client" && command == frame.Ack {
+	if c.ackMode == "client" && command == "ACK" {
 		held = held[len(held)-1:]
 	}
 	err := c.begin(ctx)
@@ -187,33 +142,29 @@ func (c *stompClient) answer(ctx context.Context, command string) error {
 }
 
 func (c *stompClient) commit(ctx context.Context) error {
-	if err := c.answer(ctx, frame.Ack); err != nil {
+	if err := c.answer(ctx, "ACK"); err != nil {
 		return err
 	}
-	return c.end(ctx, frame.Commit)
+	return c.end(ctx, "COMMIT")
 }
 
 func (c *stompClient) reject(ctx context.Context) error {
-	if err := c.answer(ctx, frame.Nack); err != nil {
+	if err := c.answer(ctx, "NACK"); err != nil {
 		return err
 	}
-	return c.end(ctx, frame.Commit)
+	return c.end(ctx, "COMMIT")
 }
 
 func (c *stompClient) rollback(ctx context.Context) error {
 	if c.transacted {
-		if err := c.answer(ctx, frame.Ack); err != nil {
+		if err := c.answer(ctx, "ACK"); err != nil {
 			return err
 		}
 	}
-	if err := c.end(ctx, frame.Abort); err != nil || c.ackMode == "" {
+	if err := c.end(ctx, "ABORT"); err != nil || c.ackMode == "" {
 		return err
 	}
 	return errMustReconnect
 }
 
-func (c *stompClient) close(ctx context.Context) {
-	_ = c.request(ctx, frame.Disconnect, "") // the connection may be broken already
-	c.conn.Close()
-	<-c.ended
-}
+func (c *stompClient) close(ctx context.Context) { c.conn.Leave(ctx) }

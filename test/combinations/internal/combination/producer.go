@@ -67,11 +67,13 @@ func (r *run) compose(step Step) (*entry, outgoing) {
 		times *= 2
 	}
 	e.extra = times - 1
+	// A delayed message may be due after the drain has attached a consumer without a selector.
+	maybeUnselected := r.is("destination=selector-aware") && m.properties["AMQ_SCHEDULED_DELAY"] != ""
+	expected := map[string]bool{} // consumers may share a target
 	for _, c := range r.consumers {
-		if e.copies[c.target] == nil && r.routes(c, m.to, e.blue) {
-			e.expect(c.target, times, r.guaranteed(c, e))
-		} else if e.copies[c.target] == nil && r.is("destination=selector-aware") && m.properties["AMQ_SCHEDULED_DELAY"] != "" {
-			e.expect(c.target, times, false) // it may be due after the drain has attached a consumer without a selector
+		if routed := r.routes(c, m.to, e.blue); !expected[c.target] && (routed || maybeUnselected) {
+			expected[c.target] = true
+			r.ledger.expect(e, c.target, times, routed && r.guaranteed(c, e))
 		}
 	}
 	return e, m
@@ -158,7 +160,7 @@ func (r *run) closeProducer() {
 func (r *run) endBatch(o outcome) {
 	for _, e := range r.producer.batch {
 		r.logf("sent %s: %v", e.body, o)
-		e.sent = o
+		r.ledger.sent(e, o)
 		e.expiresOnce = e.expiresOnce || time.Since(e.began) >= timeToLive
 	}
 	r.producer.batch, r.producer.branch = nil, ""
@@ -256,9 +258,7 @@ func (r *run) sendPlain(broker int, e *entry, m outgoing) {
 			return err
 		})
 	})
-	if err == nil {
-		e.sent = confirmed
-	}
+	r.ledger.sent(e, outcomeOf(err))
 	r.logf("sent %s to %v at %s: %v", e.body, m.to, brokerName(broker), e.sent)
 }
 
@@ -279,11 +279,9 @@ func (r *run) cancel(Step) error {
 				return err
 			})
 		})
-		for _, c := range j.entry.copies {
-			c.min = 0
-			if err == nil && j.entry.sent == confirmed && time.Now().Before(j.due) {
-				c.max = 0
-			}
+		r.ledger.Excuse(j.entry.key)
+		if err == nil && j.entry.sent == confirmed && time.Now().Before(j.due) {
+			r.ledger.Cancel(j.entry.key)
 		}
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/quorate/quorate/internal/testkit/history"
 )
 
 // A consumer is a receiving application. It connects when a step needs it.
@@ -16,8 +18,8 @@ type consumer struct {
 	proxy  *proxy
 	conn   receiver
 
-	held   []*copies // received and not yet settled
-	branch string    // the prepared XA branch that contains the held messages
+	held   []*history.Delivery // received and not yet settled
+	branch string              // the prepared XA branch that contains the held messages
 	// orphaned is true if the connection that prepared the branch has ended. The branch can then be
 	// committed only through XA recovery.
 	orphaned bool
@@ -101,13 +103,13 @@ func (r *run) settle(c *consumer, o outcome) {
 	if len(c.held) > 0 {
 		r.logf("%v acknowledges %d: %v", c, len(c.held), o)
 	}
-	for _, copies := range c.held {
-		copies.settle(o)
+	for _, d := range c.held {
+		r.ledger.settle(d, o)
 		if o == unknown && r.disruptive {
-			copies.failed++ // the Java client rejects a message that it has handled before
+			r.ledger.Rejecting(d) // the Java client rejects a message that it has handled before
 		}
 		if o != confirmed && c.live() {
-			copies.min = 0
+			r.ledger.Excuse(d.Key, d.Target)
 		}
 	}
 	c.held, c.branch, c.orphaned, c.unnoticedBreak = nil, "", false, false
@@ -136,8 +138,8 @@ func (r *run) take(c *consumer, wait time.Duration) (*entry, error) {
 	}
 	r.logf("%v receives %s", c, messageName(body))
 	c.unnoticedBreak = false
-	e := r.ledger.deliver(r.repairText(c.broker, body), c.target, time.Now())
-	c.held = append(c.held, e.at(c.target))
+	e, d := r.ledger.receive(r.repairText(c.broker, body), c.target)
+	c.held = append(c.held, d)
 	if c.options.is("ack=auto|dups-ok") {
 		return e, r.ack(c)
 	}
@@ -239,8 +241,8 @@ func (r *run) reject(c *consumer) error {
 	if r.try(fmt.Sprint(c, " reject"), conn.reject) != nil {
 		r.disconnect(c)
 	} else if r.is("deadLetters=redeliveryPlugin") && c.confirms() && !r.uses("purge", "remove", "move", "retry", "migrate") {
-		for _, copies := range held {
-			copies.notBefore = began.Add(pluginDelay - 10*time.Millisecond) // brokers round times to milliseconds
+		for _, d := range held {
+			r.ledger.Postponed(d, began.Add(pluginDelay-10*time.Millisecond)) // brokers round times to milliseconds
 		}
 	}
 	return nil

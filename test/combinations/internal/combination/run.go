@@ -32,7 +32,7 @@ type run struct {
 
 	// disruptive is true if a connection may break, so that processed messages may be redelivered.
 	disruptive bool
-	ledger     ledger
+	ledger     *ledger
 	findings   []Finding
 	trace      []string
 }
@@ -83,16 +83,17 @@ var verbs = map[string]func(*run, Step) error{
 func newRun(ctx context.Context, runner *Runner, s Scenario, patience time.Duration) *run {
 	r := &run{Scenario: s, ctx: ctx, runner: runner, drainTimeout: patience, began: time.Now(), linksDown: map[int]bool{}}
 	r.disruptive = s.uses("cut", "lost-reply", "restart", "crash", "failover", "purge", "remove")
-	r.ledger.discards = r.is("deadLetters=discard")
 	// ActiveMQ forwards a message again after an interruption, and once for each overlapping subscription.
-	r.ledger.atLeastOnce = r.is(networked) && (runner.ActiveMQ || r.is("oldBroker=activemq") && (r.disruptive || s.uses("link-cut")))
+	atLeastOnce := r.is(networked) && (runner.ActiveMQ || r.is("oldBroker=activemq") && (r.disruptive || s.uses("link-cut")))
+	attempts := 0
 	if r.is("deadLetters=redeliveryPlugin") && !r.disruptive {
 		// The plugin allows further attempts after the client has reached its redelivery limit.
-		r.ledger.minDeliveries = 2
+		attempts = 2
 		if r.is("consumer=openwire") {
-			r.ledger.minDeliveries = jmsAttempts + 1
+			attempts = jmsAttempts + 1
 		}
 	}
+	r.ledger = newLedger(r.is("deadLetters=discard"), atLeastOnce, attempts)
 	return r
 }
 
@@ -194,11 +195,7 @@ func (r *run) result(err error) Result {
 	default:
 		result.Findings = slices.Concat(r.ledger.check(), r.findings)
 	}
-	for _, e := range r.ledger.entries {
-		if e.sent == confirmed {
-			result.Confirmed++
-		}
-	}
+	_, result.Confirmed, _ = r.ledger.Counts()
 	for _, b := range r.brokers {
 		if q, ok := b.(*quorate); ok {
 			result.Trace = append(result.Trace, q.warnings()...)

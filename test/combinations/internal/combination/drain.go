@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/testkit/history"
 )
 
 // A drainer consumes all messages that remain after the last step.
@@ -49,7 +50,7 @@ func (r *run) drain() error {
 	undelivered := d.awaitedByAll()
 	timesSeen := map[*entry]int{}
 	for _, e := range undelivered {
-		timesSeen[e] = e.timesSeen()
+		timesSeen[e] = len(e.seenAt)
 	}
 
 	r.logf("-- drain with plain consumers")
@@ -61,18 +62,18 @@ func (r *run) drain() error {
 		if emptyPolls++; len(d.pending) > 0 {
 			emptyPolls = 0
 		}
-		return emptyPolls >= 2 && (r.ledger.complete() || len(undelivered) > 0 && time.Since(d.lastDelivery) > r.drainTimeout/4)
+		return emptyPolls >= 2 && (r.ledger.Drained() || len(undelivered) > 0 && time.Since(d.lastDelivery) > r.drainTimeout/4)
 	})
 	if err != nil {
 		return err
 	}
 	for _, e := range undelivered {
 		switch {
-		case len(r.ledger.missing(e)) > 0: // the ledger reports this message
-		case e.timesSeen() > timesSeen[e]:
-			r.findings = append(r.findings, Finding{stranded, e.String()})
+		case len(r.ledger.Lacking(e.key)) > 0: // the history reports this message
+		case len(e.seenAt) > timesSeen[e]:
+			r.findings = append(r.findings, Finding{stranded, r.ledger.Timeline(e.key)})
 		default: // closing an at-most-once consumer has made the copy optional
-			r.findings = append(r.findings, Finding{lost, e.String()})
+			r.findings = append(r.findings, Finding{lost, r.ledger.Timeline(e.key)})
 		}
 	}
 	if len(d.pending) > 0 {
@@ -137,21 +138,21 @@ func (r *run) mayWithhold(c *consumer, e *entry) bool {
 	// With nonBlockingRedelivery, the Java client does not report a message that it finds expired
 	// between two XA branches.
 	hidesExpiry := c.options.is("ack=xa") && c.options.on("nonBlockingRedelivery")
-	return (refuses || hidesExpiry && e.expiring) && e.copies[c.target] != nil && e.copies[c.target].delivered > 0
+	return (refuses || hidesExpiry && e.expiring) && slices.Contains(e.seenAt, c.target)
 }
 
 // awaited returns the messages that a consumer must still receive without reconnecting.
 func (r *run) awaited(c *consumer) (entries []*entry) {
 	for _, e := range r.ledger.entries {
-		var withheld []string
+		var withheld []*history.Target
 		for _, holder := range r.consumers {
 			// A copy that expires can become a dead letter without any delivery.
 			if (holder.target == c.target || e.expiring) && r.mayWithhold(holder, e) {
-				withheld = append(withheld, holder.target)
+				withheld = append(withheld, r.ledger.target(holder.target))
 			}
 		}
 		filtered := e.blue && !c.from.topic && (r.Settings.on("selector") || r.uses("change"))
-		if slices.Contains(r.ledger.missing(e, withheld...), c.target) && !filtered && !e.maybeAtOldBroker {
+		if r.ledger.lacks(c.target, e, withheld...) && !filtered && !e.maybeAtOldBroker {
 			entries = append(entries, e)
 		}
 	}
@@ -316,7 +317,7 @@ func (d *drainer) readDeadLetters(key readerKey) {
 			d.delivered()
 			reader.lastDelivery = time.Now()
 			if err = reader.commit(ctx); outcomeOf(err) != refused {
-				d.ledger.find(d.repairText(key.broker, body)).dead++
+				d.ledger.deadLetter(d.repairText(key.broker, body))
 			}
 			if err != nil {
 				return err
