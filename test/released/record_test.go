@@ -32,7 +32,7 @@ type observations struct {
 func TestRecord(t *testing.T) {
 	release := *recordRelease
 	if release == "" {
-		t.Skip("make record-release runs this")
+		t.Skip("make record NAME=release runs this")
 	}
 	if !slices.Contains(releases, release) || *recordBinary == "" {
 		t.Fatalf("-record must be one of %v, and -binary must name its binary", releases)

@@ -1,5 +1,5 @@
 // Package released tests that the current binary opens the stores and backups that earlier releases
-// wrote. The archives in testdata come from TestRecord (make record-release). Each feature is
+// wrote. The archives in testdata come from TestRecord (make record NAME=release). Each feature is
 // written twice. The first copy is in the store's index. The second copy is only in the log,
 // because the node was killed. Retained log segments exist once. Some kinds of state have a store
 // of their own; see specialStores.

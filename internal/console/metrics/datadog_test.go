@@ -13,7 +13,7 @@ import (
 )
 
 // TestDatadogConfiguration makes the request of deploy/monitoring/datadog.yaml, and looks for each
-// metric and label that the file names. make test-monitoring runs Datadog's own check.
+// metric and label that the file names. make suite NAME=monitoring runs Datadog's own check.
 func TestDatadogConfiguration(t *testing.T) {
 	data, err := os.ReadFile("../../../deploy/monitoring/datadog.yaml")
 	if err != nil {

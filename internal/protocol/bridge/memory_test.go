@@ -83,7 +83,7 @@ func TestLargeMessageUsesBudget(t *testing.T) {
 // A restore of the target can orphan the backlogs of any number of subscriptions, whose topics can have long names.
 func TestMemoryForOrphansIsBounded(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this")
+		t.Skip("make suite NAME=store runs this")
 	}
 	const subscriptions, backlog, limit = 40, 20_000, 48 << 20
 	heap := func() int64 {

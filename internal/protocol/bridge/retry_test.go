@@ -234,7 +234,7 @@ func TestRepeatedOrphan(t *testing.T) {
 // and the two subscriptions together exceed the history that they share.
 func TestRepeatedBacklogOfOrphans(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this")
+		t.Skip("make suite NAME=store runs this")
 	}
 	const backlog = 40_000
 	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()

@@ -131,7 +131,7 @@ func TestEndOfReplayReleasesResponses(t *testing.T) {
 // has completed.
 func TestManyRepeatedBranches(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	solo.Test(t, func(t *testing.T) {
 		_, address := serve(t, master.Config{}, Options{})
