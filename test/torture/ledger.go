@@ -29,7 +29,7 @@ const (
 )
 
 // productPaths is the Git pathspec of the product's sources.
-var productPaths = []string{".", ":!internal/testkit", ":!test", ":!bench", ":!docs", ":!models", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
+var productPaths = []string{".", ":!internal/testkit", ":!test", ":!docs", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
 
 // A record is a line of the ledger.
 type record struct {
