@@ -592,7 +592,7 @@ func (ms *master) lockedPlaces(box *mailbox) map[queue.Place]bool {
 	for _, b := range ms.holding(box) {
 		for _, t := range ms.cfg.Store.Touches(b.Xid) {
 			if t.Queue == box.id {
-				locked[queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}] = true
+				locked[storedPlace(t.Pos)] = true
 			}
 		}
 	}
@@ -602,15 +602,14 @@ func (ms *master) lockedPlaces(box *mailbox) map[queue.Place]bool {
 // countLocked counts the matching messages among lockedPlaces. The scan of a bulk operation skips them.
 func (ms *master) countLocked(box *mailbox, match func(*queue.Entry) bool) (n int, err error) {
 	for at := range ms.lockedPlaces(box) {
-		pos := store.Pos{Lane: store.Lane(at.Lane), Seq: store.Seq(at.Seq)}
-		page, err := ms.cfg.Store.Load(box.id, store.Pos{Lane: pos.Lane, Seq: pos.Seq - 1}, 1, 1)
+		st, err := box.walk().at(storePos(at))
 		if err != nil {
 			return n, err
 		}
-		if len(page) == 0 || page[0].Pos != pos {
+		if st == nil {
 			continue
 		}
-		m, err := message.DecodeHeader(page[0].Header)
+		m, err := message.DecodeHeader(st.Header)
 		if err != nil {
 			return n, err
 		}

@@ -407,7 +407,7 @@ func (ms *master) restoreJobs(ctx context.Context, op string, from *store.QueueI
 	if err := ReviewOf(ctx).proceed(int64(from.Depth), false); err != nil {
 		return c, err
 	}
-	var after store.Pos
+	jobs := walkQueue(ms.cfg.Store, from.ID)
 	space, added := storeClaim{keepFree: binMinFreeSpace}, 1
 	if from.Binned == nil {
 		added = 0 // the messages of a queue already count against the store limit
@@ -418,15 +418,14 @@ func (ms *master) restoreJobs(ctx context.Context, op string, from *store.QueueI
 		if err := turn.next(true); err != nil {
 			return c, err
 		}
-		page, err := ms.cfg.Store.Load(from.ID, after, 1, 1)
-		if err != nil || len(page) == 0 {
+		st, err := jobs.next()
+		if st == nil {
 			return c, err
 		}
-		turn.keep(page[0].BodySize)
-		job, err := ms.binnedJob(from.ID, &page[0])
+		turn.keep(st.BodySize)
+		job, err := ms.binnedJob(from.ID, st)
 		switch {
 		case errors.Is(err, store.ErrLost):
-			after = page[0].Pos
 			c.Left++
 			continue
 		case errors.Is(err, store.ErrNotFound): // another restore has taken it
@@ -439,7 +438,7 @@ func (ms *master) restoreJobs(ctx context.Context, op string, from *store.QueueI
 		}
 		var b store.Batch
 		b.Schedule(job)
-		b.Remove(from.ID, page[0].Pos)
+		b.Remove(from.ID, st.Pos)
 		out, err := ms.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) {
 			if err == nil && out.Code == store.Done {
 				ms.scheduler.arrived(store.JobPos{Due: job.Due, ID: out.Job})

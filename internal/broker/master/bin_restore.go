@@ -175,7 +175,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 	if err := ctx.Err(); err != nil {
 		return false, &broker.Error{Kind: broker.KindInternal, Op: op, Detail: "interrupted before all messages were restored", Err: err}
 	}
-	list, err := b.master.cfg.Store.Load(b.from.ID, b.after, moveBatchMessages, moveBatchBytes)
+	list, err := walkQueue(b.master.cfg.Store, b.from.ID).seek(b.after).page(moveBatchMessages, moveBatchBytes)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
@@ -321,7 +321,7 @@ func (b *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.
 		taken := map[store.Pos]bool{}
 		for i := range list {
 			p := list[i].Pos
-			if m := b.to.machine; m != nil && m.Find(queue.Place{Lane: uint8(p.Lane), Seq: uint64(p.Seq)}) != nil {
+			if m := b.to.machine; m != nil && m.Find(storedPlace(p)) != nil {
 				taken[p] = true
 			}
 		}

@@ -40,11 +40,11 @@ func (ms *master) raiseFormatLevel() error {
 // beganInPreviousTerm reports whether the first message of a queue is known to be from the previous term.
 func (ms *master) beganInPreviousTerm(q store.QueueID) bool {
 	previous := ms.cfg.Store.PreviousTermIndex()
-	first, err := ms.cfg.Store.Load(q, store.Pos{}, 1, 1)
-	if err != nil || len(first) == 0 {
+	first, err := walkQueue(ms.cfg.Store, q).next()
+	if err != nil || first == nil {
 		return false
 	}
-	return previous != 0 && first[0].Index > previous
+	return previous != 0 && first.Index > previous
 }
 
 // finishJobRestore schedules the messages in the queue removedJobs. Only a store from below

@@ -407,27 +407,21 @@ func (ms *master) restoreWithNotes(op string, restore func() error) error {
 func (ms *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 	st := ms.cfg.Store
 	encoded := make([]byte, 0, q.Bytes)
-	for after := (store.Pos{}); ; {
-		parts, err := st.Load(q.ID, after, 1000, 1<<20)
+	for part, err := range walkQueue(st, q.ID).all(1000, 1<<20) {
 		if err != nil {
 			return nil, err
 		}
-		if len(parts) == 0 {
-			break
+		body, err := st.Body(q.ID, part)
+		if err != nil {
+			return nil, err
 		}
-		for i := range parts {
-			body, err := st.Body(q.ID, &parts[i])
-			if err != nil {
-				return nil, err
-			}
-			m, err := message.DecodeHeader(parts[i].Header)
-			if err != nil {
-				return nil, err
-			}
-			ms.forwarded.restore(m.CorrelationID)
-			ms.clientKeys.restore(m.Type)
-			encoded, after = append(encoded, body...), parts[i].Pos
+		m, err := message.DecodeHeader(part.Header)
+		if err != nil {
+			return nil, err
 		}
+		ms.forwarded.restore(m.CorrelationID)
+		ms.clientKeys.restore(m.Type)
+		encoded = append(encoded, body...)
 	}
 	return handover.Decode(encoded)
 }

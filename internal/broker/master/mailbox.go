@@ -287,16 +287,13 @@ func (b *mailbox) baseLane() uint8 {
 		return uint8(n)
 	}
 	last := store.Lane(0)
-	for last < topPriority {
-		next, err := b.shard.master.cfg.Store.Load(b.id, store.Pos{Lane: last + 1}, 1, 1)
+	for head, err := range b.walk().laneHeads(1) {
 		if err != nil {
 			b.shard.master.logFailure(err, "Cannot read the priority order of pending messages", "destination", b.dest.String())
 			last = topPriority // any lane may have messages
-		}
-		if len(next) == 0 {
 			break
 		}
-		last = next[0].Lane
+		last = head.Lane
 	}
 	b.base.CompareAndSwap(unknownLane, int32(last))
 	return uint8(b.base.Load())

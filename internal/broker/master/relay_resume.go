@@ -573,9 +573,9 @@ func (s *shard) adopt(boxes map[*mailbox][]*adoption) error {
 // up to which every stored message of the mailbox is claimed.
 func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place, err error) {
 	list = slices.DeleteFunc(slices.Clone(list), func(a *adoption) bool { return a.Has(relaywire.DeliveryVolatile) })
-	after, n, contiguous := store.Pos{}, 1, true
+	w, n, contiguous := box.walk(), 1, true
 	for len(list) > 0 {
-		page, err := s.master.cfg.Store.Load(box.id, after, n, scanBytes)
+		page, err := w.page(n, scanBytes)
 		if err != nil || len(page) == 0 {
 			return covered, err
 		}
@@ -598,9 +598,9 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 			}
 			list, hits = list[1:], hits+1
 		}
-		after, n = page[len(page)-1].Pos, min(4*hits+1, scanBatch)
-		if !contiguous && len(list) > 0 && after.Less(posBefore(list[0].Place)) {
-			after = posBefore(list[0].Place)
+		n = min(4*hits+1, scanBatch)
+		if !contiguous && len(list) > 0 && w.after.Less(posBefore(list[0].Place)) {
+			w.seek(posBefore(list[0].Place))
 		}
 	}
 	return covered, nil
@@ -618,10 +618,10 @@ func (s *shard) readPurged(box *mailbox, list []*adoption, bin func() []store.Qu
 			continue
 		}
 		for _, a := range list {
-			page, err := s.master.cfg.Store.Load(q.ID, posBefore(a.Place), 1, 1)
-			if err == nil && len(page) > 0 && page[0].Pos == storePos(a.Place) && !page[0].Locked {
+			st, err := walkQueue(s.master.cfg.Store, q.ID).at(storePos(a.Place))
+			if st != nil && !st.Locked {
 				a.purged = true
-				a.stored, err = s.loader.claimedEntry(box, &page[0])
+				a.stored, err = s.loader.claimedEntry(box, st)
 			}
 			if err != nil {
 				return err

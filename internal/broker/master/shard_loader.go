@@ -163,9 +163,8 @@ func (p *page) take(e *queue.Entry) {
 // the bodies of the matching messages.
 func (l *loader) stored(p *page) error {
 	var scratch scratchEntry
-	for !p.full() {
-		n, bytes := p.next()
-		list, err := l.headers(p.box, storePos(p.last), n, bytes)
+	for w := p.box.walk().seek(storePos(p.last)); !p.full(); {
+		list, err := w.readablePage(p.next())
 		if err != nil {
 			return err
 		}
@@ -188,16 +187,6 @@ func (l *loader) stored(p *page) error {
 		}
 	}
 	return nil
-}
-
-// headers reads up to n headers from the store. One unreadable header fails a whole read, so headers
-// retries with fewer. It returns an error only if the first header cannot be read.
-func (l *loader) headers(box *mailbox, after store.Pos, n, bytes int) ([]store.Stored, error) {
-	for ; ; n /= 2 {
-		if list, err := l.s.master.cfg.Store.Load(box.id, after, n, bytes); err == nil || n <= 1 {
-			return list, err
-		}
-	}
 }
 
 // takeUnreadable adds e, whose read has failed with err, to a page for the machine, so that the
@@ -245,7 +234,7 @@ func (s *scratchEntry) keep(st *store.Stored) (*queue.Entry, error) {
 // consider adds a stored message to the page if it matches the query.
 func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) error {
 	if text := p.query.Text; text != nil && !bytes.Contains(st.Header, text) {
-		p.last = queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}
+		p.last = storedPlace(st.Pos)
 		p.scanned++
 		return nil
 	}
@@ -287,7 +276,7 @@ func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) erro
 // readAt reads the stored messages at the places of want. Adjacent messages are read together.
 func (l *loader) readAt(p *page, want []*queue.Entry) error {
 	for len(want) > 0 {
-		list, err := l.headers(p.box, posBefore(want[0].Place), len(want), scanBytes)
+		list, err := p.box.walk().seek(posBefore(want[0].Place)).readablePage(len(want), scanBytes)
 		if err != nil {
 			if err := p.takeUnreadable(&queue.Entry{Place: want[0].Place}, err); err != nil {
 				return err
@@ -331,20 +320,6 @@ func (l *loader) readOne(p *page, at queue.Place, st *store.Stored) error {
 	return nil
 }
 
-// storePos returns the store position of p. For a non-persistent message, that is the position that
-// precedes it.
-func storePos(p queue.Place) store.Pos {
-	return store.Pos{Lane: store.Lane(p.Lane), Seq: store.Seq(p.Seq)}
-}
-
-// posBefore returns the position to pass to Store.Load so that the message at p is the first
-// result.
-func posBefore(p queue.Place) store.Pos {
-	pos := storePos(p)
-	pos.Seq--
-	return pos
-}
-
 // entry creates the entry for a stored message, without its body.
 func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	m, err := message.DecodeHeader(st.Header)
@@ -357,7 +332,7 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 
 // initEntry overwrites e with the entry for the stored message st, whose decoded header is m.
 func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *message.Message) error {
-	box.initEntry(e, queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}, m)
+	box.initEntry(e, storedPlace(st.Pos), m)
 	e.Count, e.Stored = st.Count, len(st.Header)+int(st.BodySize)
 	e.Inherited = st.Count == 0 && (e.Inherited || st.Index < l.s.master.cfg.Store.TermIndex())
 	e.Redelivered = st.Count > 0 || e.Inherited

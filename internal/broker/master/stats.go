@@ -553,20 +553,16 @@ func (b *Broker) OldestMessage(ctx context.Context, queue string) (OldestMessage
 			oldest.Sent = sent
 		}
 	}
-	for lane := store.Lane(0); lane <= topPriority; lane++ {
-		first, err := ms.cfg.Store.Load(box.id, store.Pos{Lane: lane}, 1, 1)
+	for head, err := range box.walk().laneHeads(0) {
 		if err != nil {
 			return oldest, &broker.Error{Kind: broker.KindInternal, Op: op, Err: err}
 		}
-		if len(first) == 0 {
-			break
-		}
-		m, err := message.DecodeHeader(first[0].Header)
+		m, err := message.DecodeHeader(head.Header)
 		if err != nil {
 			return oldest, &broker.Error{Kind: broker.KindInternal, Op: op, Err: err}
 		}
 		consider(m)
-		if lane = first[0].Lane; !box.hasPriorityLanes() {
+		if !box.hasPriorityLanes() {
 			break
 		}
 	}

@@ -74,8 +74,8 @@ func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bo
 	if q.Binned != nil {
 		where.Bin = s.master.queueNumber(q.ID)
 	}
-	for after := (store.Pos{}); s.more(ctx); {
-		page, err := s.master.cfg.Store.Load(q.ID, after, scanBatch, scanBytes)
+	for w := walkQueue(s.master.cfg.Store, q.ID); s.more(ctx); {
+		page, err := w.page(scanBatch, scanBytes)
 		if err != nil || len(page) == 0 {
 			return err == nil, err
 		}
@@ -85,7 +85,6 @@ func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bo
 				return false, err
 			}
 		}
-		after = page[len(page)-1].Pos
 	}
 	return false, nil
 }
