@@ -2,7 +2,6 @@ package master
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -333,7 +332,7 @@ func (s *subscription) open(all []message.Destination) error {
 			ms.cfg.Logger.Warn("The queue of a virtual topic gets no earlier messages: subscribe to the topic for a retroactive replay", "queue", broker.Clip(d.Name))
 		}
 		if retained && d.Kind == message.Topic && !broker.IsAdvisory(d) {
-			err = s.takeWithRetained(d, all[:i], audit)
+			err = s.joinWithRetained(d, all[:i], audit)
 		} else {
 			err = s.takeFrom(d)
 		}
@@ -379,7 +378,7 @@ func (s *subscription) takeFrom(d message.Destination) error {
 		s.watch(d)
 		return nil
 	case d.Kind.IsTopic():
-		return s.join(d)
+		return s.joinTopic(d)
 	}
 	for {
 		box, err := s.queue(d)
@@ -392,31 +391,6 @@ func (s *subscription) takeFrom(d message.Destination) error {
 		}
 		s.removeSource(l) // the queue was deleted in the meantime; create it again
 	}
-}
-
-// join subscribes to one topic.
-func (s *subscription) join(d message.Destination) error {
-	const op = "subscribe"
-	ms := s.conn.master
-	ms.countCreators()
-	reg := &ms.registry
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	t, _ := reg.temps[d].(*topic)
-	switch {
-	case d.Kind == message.Topic:
-		var err error
-		if t, err = ms.topicLocked(op, d, s.creator()); err != nil {
-			return err
-		}
-	case t == nil:
-		return broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
-	case !t.owner.is(s.conn):
-		return broker.Errorf(broker.KindInvalidDestination, op, "%s belongs to another connection", d)
-	}
-	s.recoverWildcards(t)
-	s.joinLocked(t)
-	return nil
 }
 
 // watch subscribes to all existing and future destinations that match a pattern.
@@ -486,54 +460,6 @@ func (s *subscription) topicCreated(t *topic) {
 // destinations that the user may not read are excluded.
 func (s *subscription) watching(d message.Destination) bool {
 	return slices.ContainsFunc(s.pattern, func(p message.Destination) bool { return s.sees(p, d) })
-}
-
-// listenLocked creates the mailbox for the pending messages of a non-durable topic subscription. t
-// is nil for a pattern. The registry's lock is held.
-func (s *subscription) listenLocked(d message.Destination, t *topic) {
-	if s.live != nil {
-		return
-	}
-	ms := s.conn.master
-	name := fmt.Sprintf("%s#%d", d.Name, ms.ids.Add(1))
-	s.box = &mailbox{name: name, dest: d, shard: ms.shardOf(name)}
-	s.box.withPolicy(ms, d).label = ms.trace.place(d, nil)
-	if s.pool == nil && t != nil { // the subscription has only this topic
-		s.box.topicLedger = &t.ledger
-	}
-	s.live = s.newSource(s.box)
-	s.attach(s.live)
-}
-
-// joinLocked adds the subscription to the subscribers of a topic. The registry's lock is held.
-func (s *subscription) joinLocked(t *topic) {
-	s.listenLocked(t.dest, t)
-	if s.live.closed.Load() || s.hasJoined(t) {
-		return
-	}
-	s.setTopics(append(s.topics, t))
-	t.join(s.live)
-}
-
-// hasJoined reports whether the subscription receives from a topic. It searches the subscription's
-// topics or the topic's subscribers, whichever list is shorter.
-func (s *subscription) hasJoined(t *topic) bool {
-	a := t.subscribers.Load()
-	switch {
-	case len(t.standby) > 0 || a != nil && a.n >= len(s.topics):
-		return slices.Contains(s.topics, t)
-	case a == nil:
-		return false
-	}
-	return slices.ContainsFunc(a.parts, func(p shardSources) bool { return p.shard == s.live.box.shard && slices.Contains(p.sources, s.live) })
-}
-
-// setTopics replaces the list of joined topics. The registry's lock is held.
-func (s *subscription) setTopics(topics []*topic) {
-	if s.pool != nil {
-		s.conn.master.registry.resources.matches.Add(int64(len(topics) - len(s.topics)))
-	}
-	s.topics = topics
 }
 
 func (s *subscription) prefetch(fallback int) {

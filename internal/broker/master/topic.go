@@ -69,26 +69,6 @@ func (t *topic) alreadyForwarded(l *source) bool {
 	})
 }
 
-// join adds a non-durable subscription. The registry's lock is held.
-func (t *topic) join(l *source) {
-	if t.alreadyForwarded(l) {
-		t.standby = append(t.standby, l)
-		return
-	}
-	if v := t.retroactive.Load(); v != nil && l.sub.recovers(t) {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		v.replay(l.sub, t.dest.Name, l.replayBuffered)
-	}
-	next := new(subscriberSet)
-	if old := t.subscribers.Load(); old != nil {
-		next = &subscriberSet{parts: slices.Clone(old.parts), n: old.n, closed: old.closed, unfiltered: old.unfiltered}
-	}
-	next.add(l)
-	t.subscribers.Store(next)
-	t.stats.consumers.Store(int64(next.n))
-}
-
 // leave removes a non-durable subscription. The registry's lock is held.
 func (t *topic) leave(l *source) {
 	if i := slices.Index(t.standby, l); i >= 0 {

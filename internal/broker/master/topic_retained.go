@@ -663,3 +663,13 @@ func (ret *retainedStore) read(ctx context.Context, topic string, maxBody int) (
 		return m, e.pos, nil
 	}
 }
+
+// position returns the position of a topic's retained message, or zero.
+func (ret *retainedStore) position(topic string) store.Pos {
+	ret.mu.Lock()
+	defer ret.mu.Unlock()
+	if e := ret.topics[topic]; e != nil {
+		return e.pos
+	}
+	return store.Pos{}
+}
