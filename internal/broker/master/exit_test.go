@@ -40,7 +40,7 @@ func TestOneExit(t *testing.T) {
 		"join_marker.go unmark DeleteQueue":            "deletes the empty marker of a backfill",
 		"join_marker.go dropUnfinished DeleteQueue":    "deletes the copies for a subscription that was never confirmed",
 		"format_level.go raiseFormatLevel DeleteQueue": "deletes an outdated handover record or the empty marker of a backfill",
-		"session.go logForget Remove":                  "removes session state",
+		"session_notes.go logForget Remove":            "removes session state",
 		"queue_state.go fill Remove":                   "removes a redelivery delay or a cached selector",
 		"send_skipped.go log Remove":                   "removes a record that only carried duplicate keys",
 	}

@@ -16,7 +16,7 @@ import (
 // queueState is a replicated key-value table for each queue. It holds the state that must survive a
 // failover and has no field in the store, such as redelivery delays and cached selectors.
 //
-// Each record is stored as a note (session.go) with the owner stateOwner and the name
+// Each record is stored as a note (session_notes.go) with the owner stateOwner and the name
 // "<queue id> <value> <key>". Every released version reads such notes and leaves them alone, so the
 // records need no new batch version.
 //

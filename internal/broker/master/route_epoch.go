@@ -75,7 +75,10 @@ func (ms *master) lateSubscriptions(m *message.Message, topics []topicTarget, ta
 		}
 		published := sync.OnceValue(func() *message.Message { return ms.publishedIn(d, m) })
 		for _, box := range ms.registry.durablesOf(d.Name) {
-			if !has[box] && (box.accepts(published(), from) || readsDestination(box.selector) && ms.acceptsOnAnyLeg(box, d, m, from)) {
+			if has[box] {
+				continue
+			}
+			if box.accepts(published(), from) || readsDestination(box.selector) && ms.acceptsOnAnyLeg(box, d, m, from) {
 				put(&has, box, true)
 				late = append(late, box)
 			}
@@ -87,7 +90,8 @@ func (ms *master) lateSubscriptions(m *message.Message, topics []topicTarget, ta
 // acceptsOnAnyLeg reports whether a subscription accepts m with the headers of one of its ways to a topic.
 func (ms *master) acceptsOnAnyLeg(box *mailbox, topic message.Destination, m *message.Message, from *localConn) bool {
 	rt, err := ms.plannedRoute(m.Destination)
-	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return l.to == topic && l.takes(m) && l.withHeaders(box.accepts)(m, from) })
+	accepts := func(l leg) bool { return l.to == topic && l.takes(m) && l.withHeaders(box.accepts)(m, from) }
+	return err == nil && slices.ContainsFunc(rt.toTopics, accepts)
 }
 
 // leave must be called as soon as the sends are proposed or given up. e may be nil.
@@ -117,7 +121,7 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 	for e.ended() {
 		e = e.next.Load()
 		box := e.box
-		if e.pattern != "" && t.owner == nil && !broker.IsAdvisory(t.dest) && reaches(e.pattern, t.dest.Name) && !slices.Contains(boxes, box) && box.fromOthers(m, from) {
+		if e.replacedReaderOf(t) && !slices.Contains(boxes, box) && box.fromOthers(m, from) {
 			routed := m
 			if m.Destination != t.dest {
 				routed = m.RoutedTo(t.dest)
@@ -126,6 +130,12 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 		}
 	}
 	return subscribed
+}
+
+// replacedReaderOf reports whether the epoch began with the replacement of a subscription that received from t.
+func (e *routeEpoch) replacedReaderOf(t *topic) bool {
+	ordinary := t.owner == nil && !broker.IsAdvisory(t.dest)
+	return e.pattern != "" && ordinary && reaches(e.pattern, t.dest.Name)
 }
 
 // prune unlinks the later epochs whose subscriptions have been deleted, except for the current epoch. It

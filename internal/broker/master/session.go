@@ -2,10 +2,8 @@ package master
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -207,7 +205,7 @@ func (b *sessionBatch) create(t *session.Target) error {
 	spec := broker.Spec{Destination: t.From, DurableName: t.Durable, Group: t.Group, NoLocal: t.NoLocal}
 	all := []message.Destination{t.From}
 	err := cmp.Or(broker.CheckName("subscribe", t.From), c.maySubscribe(all, spec.IsDurable(), c.master.rules().virtualTopics()))
-	if err == nil && t.Action == session.Create && t.Replaces == "" && !b.repeated {
+	if err == nil && isNew(t) && !b.repeated {
 		err = b.admit(t, &spec, all)
 	}
 	switch box := b.mailbox(t); {
@@ -238,13 +236,17 @@ func (b *sessionBatch) create(t *session.Target) error {
 	return nil
 }
 
+// isNew reports whether a target creates a subscription that replaces none.
+func isNew(t *session.Target) bool { return t.Action == session.Create && t.Replaces == "" }
+
 // checkStrategy refuses a member of a shared MQTT subscription whose connector maps the filter to another topic, because the
 // member would replace the subscription. A subscription without a backlog may follow a changed strategy, unless it is used.
 // It may always follow a changed path separator, which applies to all connectors.
 func (b *mailbox) checkStrategy(topic string, used bool) error {
 	const virtual = "VirtualTopic."
 	s := b.durable
-	if s == nil || !broker.IsShared(s) || !session.IsSubscription(s.Name) || strings.Contains(s.Topic, ",") || slices.Contains(strings.Split(b.matchedTopics(), ","), topic) {
+	ofSessions := s != nil && broker.IsShared(s) && session.IsSubscription(s.Name)
+	if !ofSessions || strings.Contains(s.Topic, ",") || slices.Contains(strings.Split(b.matchedTopics(), ","), topic) {
 		return nil
 	}
 	if otherStrategy := topic == virtual+s.Topic || s.Topic == virtual+topic; b.pending() == 0 && (!used || !otherStrategy) {
@@ -300,7 +302,7 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *broker.Spec, all [
 		}
 	}
 	var f *backfill
-	if t.Action == session.Create && t.Replaces == "" && c.master.rules().Policies.MayBuffer(want.Topic) {
+	if isNew(t) && c.master.rules().Policies.MayBuffer(want.Topic) {
 		spec.Retroactive = true
 		f = newBackfill(&subscription{conn: c, spec: *spec}) // the session's consumer waits for it
 	}
@@ -429,302 +431,4 @@ func (c *localConn) consumeWithNote(s *subscription, sel broker.Span, note strin
 	b.note(c.Info().ClientID, note)
 	o.applied = func(_ *op, res store.Result) error { b.applied(res.Ops); return nil }
 	c.propose(o, &b.batch)
-}
-
-// A note is a record of session state: a name that a protocol stores in the log for an owner, such
-// as a client's session. Notes survive a failover.
-//
-// A protocol changes notes when it handles an acknowledgement. On a relay stream, such a change
-// therefore overtakes a blocked send, and the acknowledgement does not overtake the change.
-
-func (c *localConn) SendOnce(owner, name string, m *message.Message, done func(error)) error {
-	ret := &c.master.retained
-	if _, err := ret.mailbox(c.Ctx, "send"); err != nil {
-		return err
-	}
-	exists, err := ret.claim(c, owner, name)
-	if err != nil {
-		return err
-	}
-	if exists { // the note may be gone when an edge repeats the send
-		c.submitTagged(&op{name: "send", done: done}, c.nextTag)
-		return nil
-	}
-	s := outgoing{msg: m, note: &[2]string{owner, name}}
-	var steps atomic.Int32 // Notes waits for a proposed note, but not for a blocked send
-	step := func() {
-		if steps.Add(1) == 2 {
-			ret.end(owner)
-		}
-	}
-	if err := c.sendTo(s, nil, func(err error) {
-		ret.claimed(owner, name, err == nil)
-		step()
-		done(err)
-	}); err != nil {
-		ret.claimed(owner, name, false)
-		return err
-	}
-	ret.begin(owner)
-	step()
-	return nil
-}
-
-// claim waits for the outcome of an earlier message with the same note, and reports whether the
-// note exists. If it does not, the caller must create the note and then call claimed.
-func (ret *retainedStore) claim(c *localConn, owner, name string) (exists bool, err error) {
-	for key := [2]string{owner, name}; ; {
-		ret.mu.Lock()
-		under := ret.claims[key]
-		exists := ret.notes[owner][name] != nil
-		if under == nil && !exists {
-			if err = c.master.registry.resources.checkExchange(len(ret.notes[owner])); err == nil {
-				ret.claims[key] = make(chan struct{})
-			}
-		}
-		ret.mu.Unlock()
-		if under == nil {
-			return exists, err
-		}
-		select {
-		case <-under:
-		case <-c.Ctx.Done():
-			return false, broker.ClosedError("send")
-		}
-	}
-}
-
-// claimed ends the claim on a note that claim has granted. made is true if the send succeeded. If
-// the log has not stored the note in that case, claimed adds the note in memory.
-func (ret *retainedStore) claimed(owner, name string, made bool) {
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	key := [2]string{owner, name}
-	if made && ret.notes[owner][name] == nil {
-		ret.notesFor(owner, name)[name] = &retainedEntry{names: 1}
-	}
-	close(ret.claims[key])
-	delete(ret.claims, key)
-}
-
-// notesFor returns the notes of an owner, to which the caller then adds name. If the owner or the
-// name is new, notesFor counts its memory toward the session limit. mu is held.
-func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry {
-	own, rs := ret.notes[owner], &ret.master.registry.resources
-	if own == nil {
-		own = map[string]*retainedEntry{}
-		ret.notes[owner] = own
-		rs.countOwner(owner, 1)
-	}
-	if own[name] == nil {
-		rs.countNote(name, 1)
-	}
-	return own
-}
-
-func (c *localConn) Note(owner, name string, done func(error)) error {
-	ret := &c.master.retained
-	if _, err := ret.mailbox(c.Ctx, "note"); err != nil {
-		return err
-	}
-	var b store.Batch
-	m := ret.logNote(&b, owner, name)
-	ret.begin(owner)
-	c.propose(&op{name: "note", done: func(err error) {
-		ret.end(owner)
-		if done != nil {
-			done(err)
-		}
-	}, applied: func(_ *op, res store.Result) error {
-		ret.noted(m, &res.Ops[0])
-		return nil
-	}}, &b)
-	return nil
-}
-
-func (c *localConn) NoteUnlessTakenOver(name string, done func(error)) error {
-	return c.Note(c.Info().ClientID, name, func(err error) {
-		switch {
-		case c.TakenOver():
-			c.Forget(c.Info().ClientID, []string{name}, done)
-		case done != nil:
-			done(err)
-		}
-	})
-}
-
-// begin and end count the changes to an owner's notes that are proposed and not yet applied.
-func (ret *retainedStore) begin(owner string) {
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	ret.beginLocked(owner)
-}
-
-func (ret *retainedStore) beginLocked(owner string) {
-	u := ret.pendingNotes[owner]
-	if u == nil {
-		u = &pendingNotes{none: make(chan struct{})}
-		ret.pendingNotes[owner] = u
-	}
-	u.n++
-}
-
-func (ret *retainedStore) end(owner string) {
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	u := ret.pendingNotes[owner]
-	if u.n--; u.n == 0 {
-		close(u.none)
-		delete(ret.pendingNotes, owner)
-	}
-}
-
-// pendingNotes counts the note changes in flight for one owner. none is closed when the count
-// reaches zero.
-type pendingNotes struct {
-	n    int
-	none chan struct{}
-}
-
-// awaitNotes waits until no change of an owner's notes is in flight. mu is held, and is released meanwhile.
-func (ret *retainedStore) awaitNotes(ctx context.Context, owner string) error {
-	for u := ret.pendingNotes[owner]; u != nil; u = ret.pendingNotes[owner] {
-		ret.mu.Unlock()
-		select {
-		case <-u.none:
-		case <-ctx.Done():
-		}
-		ret.mu.Lock()
-		if err := ctx.Err(); err != nil {
-			return &broker.Error{Kind: broker.KindNotMaster, Op: "read notes", Err: err}
-		}
-	}
-	return nil
-}
-
-// logNote adds a note to a batch. The caller passes the result and the outcome to noted.
-func (ret *retainedStore) logNote(b *store.Batch, owner, name string) *message.Message {
-	m := noteOf(owner, name)
-	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: ret.box.id}}, Header: m.AppendHeader(nil)})
-	return m
-}
-
-// logVolatileNotes stores the notes that are only in memory, for the next master. This master is fenced.
-func (ret *retainedStore) logVolatileNotes(ctx context.Context) {
-	var batches []*store.Batch
-	ret.mu.Lock()
-	for owner, notes := range ret.notes {
-		for name, e := range notes {
-			if e.pos == (store.Pos{}) {
-				batches = append(batches, new(store.Batch))
-				ret.logNote(batches[len(batches)-1], owner, name)
-			}
-		}
-	}
-	ret.mu.Unlock()
-	for i, b := range batches {
-		if p := ret.master.proposeBatch(b); (i%1024 == 1023 || i == len(batches)-1) && p.wait(ctx) != nil {
-			return // the other notes end as in a failover
-		}
-	}
-}
-
-// noted adds a note to the index after the log has applied it.
-func (ret *retainedStore) noted(m *message.Message, out *store.Outcome) {
-	if len(out.Seqs) > 0 {
-		ret.arrived(m, store.Pos{Seq: out.Seqs[0]}, 0)
-	}
-}
-
-func (c *localConn) Notes(owner string) ([]string, error) {
-	ret := &c.master.retained
-	select {
-	case <-ret.loaded:
-	case <-c.Ctx.Done():
-		return nil, broker.ClosedError("read notes")
-	}
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	if err := ret.awaitNotes(c.Ctx, owner); err != nil {
-		return nil, err
-	}
-	var all []string
-	for name := range ret.notes[owner] {
-		all = append(all, name)
-	}
-	slices.Sort(all)
-	return all, nil
-}
-
-// Noted returns, for each owner, the names of the notes that begin with prefix.
-func (b *Broker) Noted(prefix string) map[string][]string {
-	ms := b.current()
-	if ms == nil {
-		return nil
-	}
-	ms.retained.mu.Lock()
-	defer ms.retained.mu.Unlock()
-	all := map[string][]string{}
-	for owner, names := range ms.retained.notes {
-		for name := range names {
-			if strings.HasPrefix(name, prefix) {
-				all[owner] = append(all[owner], name)
-			}
-		}
-	}
-	return all
-}
-
-func (c *localConn) Forget(owner string, names []string, done func(error)) {
-	ret := &c.master.retained
-	if len(names) > maxBatchOps {
-		ret.begin(owner) // Notes must not return between the parts
-		defer ret.end(owner)
-		c.Forget(owner, names[:maxBatchOps], nil) // the pipeline passes a failure of the log to the last part
-		c.Forget(owner, names[maxBatchOps:], done)
-		return
-	}
-	var b store.Batch
-	forget := ret.logForget(&b, owner, names)
-	if b.Len() == 0 {
-		c.submitSends(&op{name: "forget", done: done, local: forget}, requestTag{}) // fenced, because of logVolatileNotes
-		return
-	}
-	ret.begin(owner) // the client's next connection must not find a note whose deletion is in flight
-	c.propose(&op{name: "forget", done: func(err error) {
-		ret.end(owner)
-		if done != nil {
-			done(err)
-		}
-	}, applied: func(*op, store.Result) error {
-		forget()
-		return nil
-	}}, &b)
-}
-
-// logForget adds the removal of notes to a batch, and returns the function that updates the index.
-func (ret *retainedStore) logForget(b *store.Batch, owner string, names []string) func() {
-	ret.mu.Lock()
-	old := make([]*retainedEntry, len(names))
-	for i, name := range names {
-		if old[i] = ret.notes[owner][name]; old[i] != nil && old[i].pos != (store.Pos{}) {
-			b.Remove(ret.box.id, old[i].pos)
-		}
-	}
-	ret.mu.Unlock()
-	return func() {
-		ret.mu.Lock()
-		defer ret.mu.Unlock()
-		own := ret.notes[owner]
-		for i, name := range names {
-			if old[i] != nil && own[name] == old[i] {
-				ret.master.registry.resources.countNote(name, -1)
-				delete(own, name)
-			}
-		}
-		if own != nil && len(own) == 0 {
-			ret.master.registry.resources.countOwner(owner, -1)
-			delete(ret.notes, owner)
-		}
-	}
 }

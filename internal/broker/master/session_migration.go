@@ -81,7 +81,8 @@ func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 		return false, err
 	}
 	holder := c.master.restartOfflineTime(client)
-	if holder != nil && !holder.migrates() && (holder.Info().Trusted || holder.Info().AsOwner) {
+	offline := holder == nil || holder.migrates()
+	if !offline && (holder.Info().Trusted || holder.Info().AsOwner) {
 		return false, broker.Errorf(broker.KindInUse, op, "the broker may be deleting the session of %q: run this again", broker.Clip(client))
 	}
 	notes, err := c.Notes(client)
@@ -103,7 +104,8 @@ func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 		})...)
 	}
 	// The client will resume this session, and may still hold packet identifiers of the old broker.
-	if offline := holder == nil || holder.migrates(); offline && !stored.Restored && (len(stored.Subscriptions) > 0 || stored.Owner != "" || stored.Expiry == math.MaxUint32) {
+	resumable := len(stored.Subscriptions) > 0 || stored.Owner != "" || stored.Expiry == math.MaxUint32
+	if offline && resumable && !stored.Restored {
 		b.note(client, (&session.Session{Restored: true}).Notes()...)
 	}
 	if b.batch.Len() == 0 {
@@ -203,7 +205,8 @@ func (c *localConn) answerKeep(client, name string) error {
 	} else if client == "" {
 		err = c.keepTarget(op, migrationTarget{queue: name})
 	}
-	if err == nil || broker.KindOf(err) == broker.KindInUse && box != nil && box.stats.consumers.Load() > 0 {
+	consumed := box != nil && box.stats.consumers.Load() > 0
+	if err == nil || broker.KindOf(err) == broker.KindInUse && consumed {
 		return broker.Errorf(broker.KindInvalidArgument, op, "done")
 	}
 	return broker.Errorf(broker.KindOf(err), op, "cannot keep its recipient: %v", err)
@@ -230,7 +233,8 @@ func (c *localConn) answerMembers(group, name, after string) error {
 	const op = "list members"
 	box := c.master.recipient(group, name)
 	filter, shared := strings.CutPrefix(name, session.SharedNamePrefix)
-	if box == nil || box.durable == nil || !shared || !broker.IsShared(box.durable) || c.mayReadStored(box.dest) != nil {
+	exists := box != nil && box.durable != nil && broker.IsShared(box.durable)
+	if !exists || !shared || c.mayReadStored(box.dest) != nil {
 		return broker.Errorf(broker.KindNotFound, op, "this user sees no shared subscription %s", broker.Clip(name))
 	}
 	members, err := c.Notes(group + "/" + filter)

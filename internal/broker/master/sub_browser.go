@@ -96,7 +96,10 @@ func (b *browser) grant(n int) { b.credit += n }
 // advance requests the next page if the client has credit and its connection can take more
 // deliveries.
 func (b *browser) advance() {
-	if b.stopped || b.busy || b.endIfFull() || b.credit <= 0 || b.sub.room.Full() {
+	if b.stopped || b.busy {
+		return
+	}
+	if ended := b.endIfFull(); ended || b.credit <= 0 || b.sub.room.Full() {
 		return
 	}
 	b.busy = true
@@ -213,7 +216,9 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 			b.deliver(e)
 		}
 	}
-	if stored.end && spilled.end && offloaded.end || upTo.Seq > b.end && !b.at.Load().hasPriorityLanes() {
+	exhausted := stored.end && spilled.end && offloaded.end
+	pastEnd := upTo.Seq > b.end && !b.at.Load().hasPriorityLanes()
+	if exhausted || pastEnd {
 		b.finish()
 		return
 	}
@@ -347,7 +352,8 @@ func readAgain(q request, at queue.Place) ([]byte, error) {
 func (b *browser) awaitWritten(opened uint64) {
 	c, poll := b.sub.conn, time.NewTicker(10*time.Millisecond)
 	defer poll.Stop()
-	for c.room != nil && (c.room.Used() > browseBytes && c.opened.Load() == opened || b.sub.room.Used() > browseBytes) {
+	inConnection := func() bool { return c.room.Used() > browseBytes && c.opened.Load() == opened }
+	for c.room != nil && (inConnection() || b.sub.room.Used() > browseBytes) {
 		select {
 		case <-poll.C:
 		case <-c.Ctx.Done():

@@ -3,7 +3,6 @@ package master
 import (
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/limits"
@@ -49,6 +48,9 @@ func deliveryOf(d *broker.Delivery) *delivery { return d.Dispatch.(*delivery) }
 
 func (d *delivery) sub() *subscription { return d.Sub.(*subscription) }
 
+// hasEntry reports whether the delivery has taken an entry of a mailbox, unlike that of a browser.
+func (d *delivery) hasEntry() bool { return d.source != nil && d.entry != nil }
+
 // outstanding returns the deliveries that are not taken, in the order of their IDs. Mu is held.
 func (s *subscription) outstanding() iter.Seq[*delivery] {
 	return func(yield func(*delivery) bool) {
@@ -78,7 +80,7 @@ func (s *subscription) unsettled() int {
 }
 
 func (d *delivery) Number() (queue, number uint64) {
-	if d.source == nil || d.entry == nil || d.entry.Volatile {
+	if !d.hasEntry() || d.entry.Volatile {
 		return 0, 0
 	}
 	return uint64(d.source.box.id), d.entry.Seq
@@ -118,7 +120,7 @@ func (b *mailbox) destination(m *message.Message) message.Destination {
 }
 
 func (d *delivery) VolatileNumber() (queue, number uint64) {
-	if d.source == nil || d.entry == nil || !d.entry.Volatile || d.source.box.id == 0 {
+	if !d.hasEntry() || !d.entry.Volatile || d.source.box.id == 0 {
 		return 0, 0
 	}
 	return uint64(d.source.box.id), d.entry.Sub
@@ -159,77 +161,6 @@ func (s *subscription) Prefetched() (queue, first, last uint64, err error) {
 	return uint64(box.id), first, last, nil
 }
 
-func (c *localConn) SortNotes(owner string, names []string) {
-	ret := &c.master.retained
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	own := ret.notes[owner]
-	position := func(name string) store.Pos {
-		if e := own[name]; e != nil {
-			return e.pos
-		}
-		return store.Pos{}
-	}
-	slices.SortStableFunc(names, func(a, b string) int {
-		switch p, q := position(a), position(b); {
-		case p.Less(q):
-			return -1
-		case q.Less(p):
-			return 1
-		}
-		return 0
-	})
-}
-
-// pinPrefix starts the key of a pin record.
-//
-// A pinned message does not expire, because its consumer must finish a protocol exchange that has
-// already begun for the message. The pin is a record of the queueState with the key
-// "p<lane>/<seq>". The record exists until the message leaves its queue. A master of an earlier
-// version ignores the record.
-const pinPrefix = "p"
-
-func pinKey(p queue.Place) string { return pinPrefix + strings.TrimPrefix(delayKey(p), delayPrefix) }
-
-func (d *delivery) Pin(done func(error)) {
-	box, e := d.source.box, d.entry
-	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-		state := &box.shard.master.retained.state
-		if e.State() != queue.Gone && !e.Volatile {
-			e.Expires, e.Pinned = 0, true
-			state.set(box.id, pinKey(e.Place), "1")
-		}
-		state.whenLogged(func(err error) { done(storeError("pin a message", err)) })
-	}})
-}
-
-// restorePin applies the stored pin to a message that was read from the store. The loader calls it.
-func (b *mailbox) restorePin(e *queue.Entry) {
-	state := &b.shard.master.retained.state
-	if e.Expires == 0 {
-		return
-	}
-	if state.get(b.id, pinKey(e.Place)) != "" {
-		e.Expires, e.Pinned = 0, true
-	}
-}
-
-// forgetPin deletes the pin of a message that has left its queue.
-func (b *mailbox) forgetPin(e *queue.Entry) {
-	if e.Pinned {
-		b.shard.master.retained.state.set(b.id, pinKey(e.Place), "")
-	}
-}
-
-// forgetPurgedPins is forgetPin for the messages of a purge, which need not be in memory.
-func (b *mailbox) forgetPurgedPins() {
-	b.shard.master.retained.state.clearIf(b.id, func(key string) bool {
-		place, isPin := strings.CutPrefix(key, pinPrefix)
-		_, seq, ok := parsePair(place, 8)
-		return isPin && ok && seq <= b.intake.purged.Load()
-	})
-}
-
 // maxSuspended is the number of suspended bytes at which dispatch to a subscription pauses.
 const maxSuspended = 64 << 10
 
@@ -267,66 +198,5 @@ func (s *subscription) Withdraw(id uint64) {
 	tx.mu.Unlock()
 	if found != nil {
 		found.undo(lostAck)
-	}
-}
-
-// An unacknowledged delivery takes memory even if its message is not in memory. The prefetch does
-// not bound the number of such deliveries: an OpenWire client regains credit by reporting messages
-// as delivered, and any client can ask for a huge prefetch. The unacknowledged deliveries of a
-// connection therefore have a budget in bytes.
-const (
-	// freeUnacked is how many bytes of each consumer's unacknowledged deliveries do not count
-	// toward the budget. It covers the largest default prefetch, so that dispatch to a consumer
-	// that acknowledges in batches never pauses.
-	freeUnacked = 32768 * ackBytes
-)
-
-// cost returns the bytes that an unacknowledged delivery counts toward its connection's budget.
-func (d *delivery) cost() int64 { return ackBytes + int64(d.kilobytes)<<10 }
-
-// countUnacked adds bytes, which may be negative, to the unacknowledged deliveries of a subscription.
-// mu is held.
-func (s *subscription) countUnacked(bytes int64) {
-	before := max(s.unackedBytes-freeUnacked, 0)
-	s.unackedBytes += bytes
-	change := max(s.unackedBytes-freeUnacked, 0) - before
-	if change == 0 || s.room == nil {
-		return
-	}
-	c, limit := s.conn, s.conn.master.unackedLimit()
-	switch total := c.unackedBytes.Add(change); {
-	case change > 0 && total >= limit:
-		s.room.Pause(true)
-	case change < 0 && total-change >= limit && (total < limit || s.unackedBytes <= freeUnacked):
-		c.master.wg.Go(c.resumeConsumers) // in a new goroutine, because resumeConsumers takes the locks of the subscriptions
-	}
-}
-
-func (ms *master) unackedLimit() int64 {
-	return max(ms.share(limits.DeliveryMemory), ms.cfg.Limits.Transaction)
-}
-
-// resumeConsumers resumes dispatch to each paused subscription that is within the budget for
-// unacknowledged deliveries again.
-func (c *localConn) resumeConsumers() {
-	for _, s := range c.subscriptions() {
-		s.Mu.Lock()
-		resumes := s.room.Paused() && (s.unackedBytes <= freeUnacked || c.unackedBytes.Load() < c.master.unackedLimit())
-		if resumes {
-			s.room.Pause(false)
-		}
-		s.Mu.Unlock()
-		if resumes {
-			s.reopened()
-		}
-	}
-}
-
-// warnIfPaused logs a warning if dispatch to the subscription is paused by the budget for
-// unacknowledged deliveries.
-func (s *subscription) warnIfPaused() {
-	if ms := s.conn.master; s.room.Paused() && ms.host.ShouldLog("unacknowledged") {
-		ms.cfg.Logger.Warn("Dispatch to a consumer pauses until it acknowledges messages: the unacknowledged deliveries of its connection have reached their memory limit; increase transactionLimit to allow more",
-			"destination", s.spec.Destination.String(), "remote", s.conn.Info().Remote, "unacknowledged", s.Outstanding(), "limit", ms.unackedLimit())
 	}
 }

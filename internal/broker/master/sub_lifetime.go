@@ -3,7 +3,6 @@ package master
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -18,21 +17,30 @@ import (
 
 // noneKeeps reports whether there are targets, and each of them may discard m before a consumer gets it.
 func noneKeeps(targets []*mailbox, m *message.Message) bool {
-	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool {
-		return !b.hides(m) && (b.durable == nil || !b.ofBridge() && !b.timedOut() && !b.shard.master.isTransient(b.durable))
-	})
+	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool { return !b.hides(m) && b.lasts() })
+}
+
+// lasts reports whether a mailbox keeps its messages for a consumer of this broker, however long that takes.
+func (b *mailbox) lasts() bool {
+	if b.durable == nil {
+		return true
+	}
+	return !b.ofBridge() && !b.timedOut() && !b.shard.master.isTransient(b.durable)
 }
 
 // hides reports whether the consumer of a session's durable subscription may skip m [MQTT-4.7.2-1].
 func (b *mailbox) hides(m *message.Message) bool {
-	return b.durable != nil && session.IsSubscription(b.durable.Name) && !message.IsReservedTopic(b.durable.Topic) && message.IsReservedTopic(b.subscribedTopic(m).Name)
+	ofSession := b.durable != nil && session.IsSubscription(b.durable.Name)
+	return ofSession && !message.IsReservedTopic(b.durable.Topic) && message.IsReservedTopic(b.subscribedTopic(m).Name)
 }
 
 // timedOut reports whether the next sweep may delete a durable subscription, or its MQTT session.
 func (b *mailbox) timedOut() bool {
 	ms := b.shard.master
-	return ms.cfg.IdleDurables > 0 && b.durable != nil && !b.active.Load() && b.lastUse.idle(ms.now()-ms.cfg.IdleDurables.Milliseconds())
+	return ms.cfg.IdleDurables > 0 && b.isOfflineDurable() && b.lastUse.idle(ms.now()-ms.cfg.IdleDurables.Milliseconds())
 }
+
+func (b *mailbox) isOfflineDurable() bool { return b.durable != nil && !b.active.Load() }
 
 // isTransient reports whether a stored subscription is deleted soon unless it has a consumer.
 func (ms *master) isTransient(s *store.Subscription) bool {
@@ -59,17 +67,12 @@ func (ms *master) hasSession(queue string) bool {
 	return session.IsQueue(queue) && len(ms.retained.notesOf(session.ClientOf(queue))) > 0
 }
 
-func (ret *retainedStore) notesOf(owner string) []string {
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	return slices.Collect(maps.Keys(ret.notes[owner]))
-}
-
 // checkNotEnding refuses to return messages to a subscription that may be deleted before its client finds them. box is nil
 // if it does not exist. Otherwise the offline time of the subscription begins again.
 func (ms *master) checkNotEnding(ctx context.Context, op string, s *store.Subscription, box *mailbox) error {
 	unused := box == nil || box.stats.consumers.Load() == 0
-	if unused && ms.isTransient(s) || box != nil && box.timedOut() {
+	timedOut := box != nil && box.timedOut()
+	if unused && ms.isTransient(s) || timedOut {
 		return broker.Errorf(broker.KindInUse, op, "the subscription %q is not durable, or has expired: start one of its consumers first", s.Name)
 	}
 	if unused && session.IsSubscription(s.Name) && ms.hasMQTTClient(s.Client) {
@@ -98,7 +101,7 @@ func (ms *master) keepSubscriptions(ctx context.Context, boxes []*mailbox) {
 		return
 	}
 	for _, b := range boxes {
-		if b.durable != nil && !b.active.Load() && !b.timedOut() && b.lastUse.idle(ms.now()-useResolution) {
+		if b.isOfflineDurable() && !b.timedOut() && b.lastUse.idle(ms.now()-useResolution) {
 			ms.keepSubscription(b.durable, b)
 		}
 	}
@@ -114,10 +117,12 @@ func (ms *master) checkSessionName(op string, want *store.Subscription) error {
 	_, filter, _ := strings.Cut(want.Name, ":")
 	topic := ms.dotted(message.Destination{Kind: message.Topic, Name: session.SwapSeparators(filter)})
 	trimmed := message.Destination{Kind: message.Topic, Name: strings.TrimSpace(topic.Name)} // as ActiveMQ reads the filter
-	switch given := ms.dotted(message.Destination{Kind: message.Topic, Name: want.Topic}); {
+	given := ms.dotted(message.Destination{Kind: message.Topic, Name: want.Topic})
+	otherTopic := given != topic && given != trimmed
+	switch {
 	case topic.Composite():
 		return broker.Errorf(broker.KindInvalidArgument, op, "%q names an MQTT subscription, which cannot have a list of topics: choose another name", broker.Clip(want.Name))
-	case given != topic && given != trimmed || want.Selector != "" || want.NoLocal:
+	case otherTopic || want.Selector != "" || want.NoLocal:
 		return broker.Errorf(broker.KindInvalidArgument, op, "%q names an MQTT subscription, so it needs the topic %q, and neither a selector nor noLocal", broker.Clip(want.Name), broker.Clip(topic.Name))
 	case slices.ContainsFunc(ms.registry.durablesOfClient(want.Client), func(s store.Subscription) bool { return s.Name == other }):
 		return broker.Errorf(broker.KindInUse, op, "client %q already has the subscription %q for that MQTT filter", want.Client, broker.Clip(other))

@@ -91,7 +91,9 @@ func (l *turnList) take(from *localConn, arrival, key uint64) {
 	ms, o := l.sub.conn.master, &l.sub.conn.order
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if limit := ms.cfg.Limits.Memory / turnBytes; l.ended || o.turns >= minTurns && (o.turns >= limit/4 || ms.arrivals.turns.Load() >= limit) {
+	limit := ms.cfg.Limits.Memory / turnBytes
+	full := o.turns >= minTurns && (o.turns >= limit/4 || ms.arrivals.turns.Load() >= limit)
+	if l.ended || full {
 		return
 	}
 	t := l.add(key)

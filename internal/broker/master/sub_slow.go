@@ -131,7 +131,8 @@ func (w *slowMonitor) evaluate(s *subscription, p *policy.Policy, k *slowState, 
 	n := s.Counts()
 	outstanding, window, acks := n.Unsettled-n.Staged-n.Kept, s.currentPrefetch, n.Settled
 	s.Mu.Unlock()
-	if idle := outstanding == 0; acks != k.acks || idle && (p.Slow.IgnoreIdle || p.Slow.MaxSinceAck <= 0 || isPlaceholder(&s.spec)) {
+	mayIdle := p.Slow.IgnoreIdle || p.Slow.MaxSinceAck <= 0 || isPlaceholder(&s.spec)
+	if acks != k.acks || outstanding == 0 && mayIdle {
 		k.acks, k.acked = acks, now
 	}
 	slow := false
@@ -157,8 +158,9 @@ func (w *slowMonitor) evaluate(s *subscription, p *policy.Policy, k *slowState, 
 	if p.Slow.IgnoreNetworking && (s.spec.Via != "" || s.conn.Info().Via != "") {
 		return false
 	}
-	return p.Slow.Abort &&
-		(p.Slow.MaxDuration > 0 && now.Sub(k.since) >= p.Slow.MaxDuration || p.Slow.MaxCount > 0 && k.count >= p.Slow.MaxCount)
+	tooLong := p.Slow.MaxDuration > 0 && now.Sub(k.since) >= p.Slow.MaxDuration
+	tooOften := p.Slow.MaxCount > 0 && k.count >= p.Slow.MaxCount
+	return p.Slow.Abort && (tooLong || tooOften)
 }
 
 // waiting reports whether a subscription has pending messages and no credit for them. AMQP
@@ -172,7 +174,8 @@ func (w *slowMonitor) waiting(s *subscription) bool {
 				return
 			}
 			st := box.machine.Status()
-			some <- (st.Ready > 0 || !st.Complete) && box.machine.Flowing(l.consumer) == 0 && box.pending() >= uint64(min(box.polled(), box.maxSpared()))
+			hasReady := st.Ready > 0 || !st.Complete
+			some <- hasReady && box.machine.Flowing(l.consumer) == 0 && box.pending() >= uint64(min(box.polled(), box.maxSpared()))
 		}})
 		select {
 		case yes := <-some:

@@ -1,23 +1,12 @@
 package master
 
 import (
-	"context"
-	"fmt"
-	"iter"
-	"maps"
-	"math"
 	"slices"
-	"strings"
-	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/broker/session"
-	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
-	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A source connects a subscription to one mailbox from which it consumes. Most subscriptions have
@@ -109,7 +98,9 @@ func (l *source) queueDeleted() {
 		return
 	}
 	ms.wg.Go(func() {
-		if err := s.takeFrom(l.box.dest); err != nil && s.conn.Ctx.Err() == nil && !ms.handover.sealed.Load() && !s.isClosed() {
+		err := s.takeFrom(l.box.dest)
+		ending := s.conn.Ctx.Err() != nil || ms.handover.sealed.Load() || s.isClosed()
+		if err != nil && !ending {
 			ms.logFailure(err, "A consumer receives no messages: its queue was deleted and cannot be created again", "queue", l.box.name, "client", s.conn.name())
 			s.conn.Fail(err)
 		}
@@ -175,204 +166,49 @@ func creditGranted(c *queue.Consumer) {
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the following dispatch uses the credit
 }
 
-// watchers holds the wildcard subscriptions by the literal prefix of their pattern, so that a new
-// destination is compared only with patterns that can match. The registry's lock guards it.
-type watchers map[string]map[*subscription]struct{}
-
-// watchKey returns the prefix under which a subscription is listed.
-func (s *subscription) watchKey() string {
-	if len(s.pattern) != 1 {
-		return ""
+// consumers returns the consumers of a mailbox in the order of their arrival. The caller must not change the list.
+func (b *mailbox) consumers() []*source {
+	if b.closedSources.Load() > 0 {
+		b.sourcesMu.Lock()
+		b.compactSources()
+		b.sourcesMu.Unlock()
 	}
-	return wildcard.Prefix(s.pattern[0].Name)
+	return b.allSources()
 }
 
-func (w watchers) add(s *subscription) {
-	key := s.watchKey()
-	if w[key] == nil {
-		w[key] = map[*subscription]struct{}{}
+// allSources is like consumers, but may include closed sources.
+func (b *mailbox) allSources() []*source {
+	if sources := b.sources.Load(); sources != nil {
+		return *sources
 	}
-	w[key][s] = struct{}{}
+	return nil
 }
 
-func (w watchers) remove(s *subscription) {
-	key := s.watchKey()
-	if delete(w[key], s); len(w[key]) == 0 {
-		delete(w, key)
-	}
+// compactSources removes the closed sources. sourcesMu is held.
+func (b *mailbox) compactSources() {
+	next := remaining(b.allSources())
+	b.sources.Store(&next)
+	b.closedSources.Store(0)
 }
 
-// candidates returns the subscriptions whose pattern may match a name, each one once.
-func (w watchers) candidates(name string) iter.Seq[*subscription] {
-	return func(yield func(*subscription) bool) {
-		if hasWildcard(name) && !strings.HasPrefix(name, broker.AdvisoryPrefix) {
-			for _, list := range w {
-				for s := range list {
-					if !yield(s) {
-						return
-					}
-				}
-			}
-			return
-		}
-		for i := 0; i <= len(name) && len(w) > 0; i++ {
-			if i > 0 && i < len(name) && name[i] != '.' {
-				continue
-			}
-			for s := range w[name[:i]] {
-				if !yield(s) {
-					return
-				}
-			}
-		}
-	}
+func (b *mailbox) addConsumer(l *source) {
+	b.shard.master.retained.selectors.consumerAdded(l)
+	b.stats.consumers.Add(1)
+	l.countMatch(1)
+	b.sourcesMu.Lock()
+	defer b.sourcesMu.Unlock()
+	next := append(b.allSources(), l) // readers do not access elements beyond the length of their slice
+	b.sources.Store(&next)
 }
 
-// withSingleTail applies wildcard.SingleTail to each part of d. It must precede the permission check.
-func withSingleTail(d message.Destination) message.Destination {
-	if d.Kind.IsTemp() || !strings.Contains(d.Name, ">.>") {
-		return d
+func (b *mailbox) removeConsumer(l *source) {
+	b.shard.master.retained.selectors.consumerRemoved(l)
+	b.stats.consumers.Add(-1)
+	l.countMatch(-1)
+	b.sourcesMu.Lock()
+	defer b.sourcesMu.Unlock()
+	l.closed.Store(true)
+	if 2*int(b.closedSources.Add(1)) >= len(b.allSources()) {
+		b.compactSources()
 	}
-	all, err := d.Split()
-	if err != nil {
-		return d // the request reports the error
-	}
-	for i := range all {
-		all[i].Name = wildcard.SingleTail(all[i].Name)
-	}
-	return broker.Rejoin(all)
-}
-
-func (s *subscription) SetNoLocal(on bool) {
-	box := s.storedMailbox()
-	if box == nil {
-		return
-	}
-	var differs bool
-	if box.durable != nil {
-		changed := on != box.durable.NoLocal
-		differs = box.noLocalChanged.Swap(changed) != changed
-	} else {
-		var client *string
-		if on {
-			client = new(string)
-			*client = s.conn.Info().ClientID
-		}
-		differs = (box.omitsClient.Swap(client) != nil) != on
-	}
-	if differs {
-		reg := &s.conn.master.registry
-		reg.mu.Lock()
-		reg.generation.Add(1) // cached routes depend on the setting
-		reg.mu.Unlock()
-	}
-}
-
-// restoreNoLocal applies the options of an MQTT session whose client has not yet connected to this master.
-func (ms *master) restoreNoLocal(ctx context.Context, client string) {
-	select {
-	case <-ms.retained.loaded:
-	case <-ctx.Done():
-		return
-	}
-	ms.retained.mu.Lock()
-	stored := session.Parse(slices.Collect(maps.Keys(ms.retained.notes[client])))
-	ms.retained.mu.Unlock()
-	reg := &ms.registry
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	for _, box := range reg.clients[client] {
-		_, filter, _ := strings.Cut(box.durable.Name, ":")
-		if s, ok := stored.Subscriptions[session.UnescapeCommas(filter)]; ok && session.IsSubscription(box.durable.Name) && s.NoLocal != box.noLocal() {
-			box.noLocalChanged.Store(s.NoLocal != box.durable.NoLocal)
-			reg.generation.Add(1)
-		}
-	}
-	for name := range reg.queueNames.withPrefix(session.QueuePrefix(client)) {
-		if !session.IsQueueOf(name, client) {
-			continue
-		}
-		_, topic, _ := strings.Cut(strings.TrimPrefix(name, session.QueuePrefix(client)), ".VirtualTopic.")
-		if stored.Subscriptions[session.UnescapeCommas(session.SwapSeparators(topic))].NoLocal && reg.queues[name].omitsClient.Swap(&client) == nil {
-			reg.generation.Add(1)
-		}
-	}
-}
-
-// fromOthers is the condition of a queue or durable subscription that omits the messages of one client.
-func (b *mailbox) fromOthers(_ *message.Message, from *localConn) bool {
-	client := b.omitsClient.Load()
-	if b.durable != nil && b.noLocal() {
-		client = &b.durable.Client
-	}
-	return client == nil || from == nil || *client != from.localClient()
-}
-
-// noLocal reports whether a durable subscription leaves out the messages of its own client.
-func (b *mailbox) noLocal() bool { return b.durable.NoLocal != b.noLocalChanged.Load() }
-
-// maxDeclined is the number of declined messages that a source remembers individually.
-const maxDeclined = 10_000
-
-// declined records which messages of one mailbox a consumer has declined because they are too large
-// for its client. It needs a mutex because the shard's goroutine and the shard's loader both use
-// it.
-type declined struct {
-	mu       sync.Mutex
-	places   map[queue.Place]struct{} // nil after maxDeclined messages; any message at least as large as smallest then counts as declined
-	smallest int                      // Message.Size of the smallest declined message
-}
-
-func (x *declined) add(p queue.Place, size int) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.smallest = min(x.smallest, size)
-	if len(x.places) >= maxDeclined {
-		x.places = nil
-	} else if x.places != nil {
-		x.places[p] = struct{}{}
-	}
-}
-
-func (x *declined) has(e *queue.Entry) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.places == nil {
-		m := e.Value.(*message.Message)
-		return m.Size()-len(m.Body)+max(len(m.Body), e.Missing) >= x.smallest
-	}
-	_, found := x.places[e.Place]
-	return found
-}
-
-func (s *subscription) Decline(declined *broker.Delivery, cause string) {
-	d := deliveryOf(declined)
-	l := d.source
-	if l == nil || l.box.isTopicSubscriber() {
-		s.Settle(d.ID, d.ID, broker.Outcome{Skipped: true, Cause: cause}, nil, nil)
-		return
-	}
-	if l.box.ofBridge() && d.Destination.Composite() && !s.conn.isTool() { // no other consumer will forward it
-		s.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Poisoned, Cause: "the bridge cannot forward the message with the list of its topics: " + cause}, nil, nil)
-		return
-	}
-	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.decline(d.entry) }})
-	s.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Unread}, nil, nil)
-}
-
-// decline excludes a message from the selection of the source's consumer. The shard calls it.
-func (l *source) decline(e *queue.Entry) {
-	if l.box.machine == nil {
-		return
-	}
-	if l.declined == nil {
-		l.declined = &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}
-	}
-	// Consumers with the same selector text share a view of the queue. This consumer now selects different
-	// messages than the others, so it needs a unique text. The start or end of a replay replaces that text.
-	if text := fmt.Sprintf("\x00%d %d", l.sub.conn.id, l.sub.number); l.consumer.Selector != text {
-		x, selects := l.declined, l.consumer.Match
-		l.box.machine.Narrow(l.consumer, text, func(e *queue.Entry) bool { return !x.has(e) && (selects == nil || selects(e)) })
-	}
-	l.declined.add(e.Place, e.Size)
 }

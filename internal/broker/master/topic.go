@@ -1,13 +1,11 @@
 package master
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -63,9 +61,12 @@ type shardSources struct {
 func (t *topic) alreadyForwarded(l *source) bool {
 	to := adjacentBroker(&l.sub.spec)
 	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
-		return adjacentBroker(&o.sub.spec) == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn) &&
-			wildcard.Permits(o.sub.spec.Queues, t.dest.Name) &&
-			(o.sub.conn.Sender() == l.sub.conn.Sender() || o.sub.conn.mayAll(access.Delete, t.dest) == nil)
+		first := o.sub
+		sameDemand := adjacentBroker(&first.spec) == to && first.spec.Selector == l.sub.spec.Selector
+		if !sameDemand || first.conn.is(l.sub.conn) || !wildcard.Permits(first.spec.Queues, t.dest.Name) {
+			return false
+		}
+		return first.conn.Sender() == l.sub.conn.Sender() || first.conn.mayAll(access.Delete, t.dest) == nil
 	})
 }
 
@@ -148,7 +149,8 @@ func (a *topicAudit) repeats(l *source, m *message.Message) bool {
 	}
 	// A selector may have rejected the earlier copy, because the dead letters of one message share an id.
 	opened := l.sub.opened.Load()
-	return opened != 0 && opened <= a.earlierCopy && l.sub.selector == nil || a.has(l)
+	hasEarlierCopy := opened != 0 && opened <= a.earlierCopy && l.sub.selector == nil
+	return hasEarlierCopy || a.has(l)
 }
 
 // audits reports whether the copy m replaces the message's copies in other topics. A bridge needs the copy of each topic.
@@ -413,153 +415,4 @@ func (t *topic) drop(l *source) {
 		next = next.compact()
 	}
 	t.subscribers.Store(next)
-}
-
-// consumers returns the consumers of a mailbox in the order of their arrival. The caller must not change the list.
-func (b *mailbox) consumers() []*source {
-	if b.closedSources.Load() > 0 {
-		b.sourcesMu.Lock()
-		b.compactSources()
-		b.sourcesMu.Unlock()
-	}
-	return b.allSources()
-}
-
-// allSources is like consumers, but may include closed sources.
-func (b *mailbox) allSources() []*source {
-	if sources := b.sources.Load(); sources != nil {
-		return *sources
-	}
-	return nil
-}
-
-// compactSources removes the closed sources. sourcesMu is held.
-func (b *mailbox) compactSources() {
-	next := remaining(b.allSources())
-	b.sources.Store(&next)
-	b.closedSources.Store(0)
-}
-
-func (b *mailbox) addConsumer(l *source) {
-	b.shard.master.retained.selectors.consumerAdded(l)
-	b.stats.consumers.Add(1)
-	l.countMatch(1)
-	b.sourcesMu.Lock()
-	defer b.sourcesMu.Unlock()
-	next := append(b.allSources(), l) // readers do not access elements beyond the length of their slice
-	b.sources.Store(&next)
-}
-
-func (b *mailbox) removeConsumer(l *source) {
-	b.shard.master.retained.selectors.consumerRemoved(l)
-	b.stats.consumers.Add(-1)
-	l.countMatch(-1)
-	b.sourcesMu.Lock()
-	defer b.sourcesMu.Unlock()
-	l.closed.Store(true)
-	if 2*int(b.closedSources.Add(1)) >= len(b.allSources()) {
-		b.compactSources()
-	}
-}
-
-// Clients that use a new topic name for each request would fill the memory with topics. The broker
-// therefore removes the least recently used topics that hold nothing but statistics. The next
-// message to a removed topic creates it again.
-
-const (
-	// idleTopicAge is how long a topic must have been unused before it is removed to stay below a limit.
-	idleTopicAge = time.Minute
-	// idleTopicScan is the shortest time between two searches for topics that have been unused for
-	// idleTopicAge.
-	idleTopicScan = time.Second
-)
-
-// topicEviction tracks when the next search for unused topics is due. The registry's lock guards
-// it.
-type topicEviction struct {
-	added    int   // weight of the topics that were created since the last search
-	restored int   // weight of the topics of earlier masters, until added includes it
-	scanned  int64 // time of the last search for idle topics, in milliseconds since 1970
-}
-
-// unused reports whether the topic can be removed without any effect on messages. Wildcard
-// subscriptions rejoin the topic when it is created again. The registry's lock is held.
-func (t *topic) unused() bool {
-	if t.declared.Load() || len(t.standby) > 0 || !t.master.registry.durables[t.dest.Name].empty() || !t.retroactive.Load().empty() {
-		return false
-	}
-	if a := t.subscribers.Load(); a != nil {
-		for l := range a.members() {
-			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool {
-				return p.Kind == t.dest.Kind && wildcard.IsPattern(p.Name) && wildcard.Match(p.Name, t.dest.Name)
-			}) {
-				return false
-			}
-		}
-	}
-	return !t.master.wills.keeps(t.dest.Name)
-}
-
-// limitUnusedTopics enforces the limit on unused topics, and is called before a topic is created.
-// Each time the topics created since the last eviction add up to half of the limit, it evicts
-// unused topics until those that remain take at most half of the limit. The registry's write lock
-// is held.
-func (ms *master) limitUnusedTopics(next message.Destination) {
-	e, half := &ms.registry.eviction, ms.registry.resources.quotas.UnusedTopics/2
-	if e.restored > 0 && time.Since(ms.began) >= idleTopicAge { // until their clients return, all topics look unused
-		e.added, e.restored = e.added+max(e.restored-half, 0), 0
-	}
-	if e.added >= half {
-		e.added = 0
-		ms.evictTopics(half, ms.now())
-	}
-	e.added += topicWeight(next)
-}
-
-func topicWeight(d message.Destination) int {
-	return int(destinationCharge("", d).weight)
-}
-
-// evictIdleTopics frees capacity for a destination that a limit refuses. It reports whether it
-// removed a topic. The registry's write lock is held.
-func (ms *master) evictIdleTopics() bool {
-	e, now := &ms.registry.eviction, ms.now()
-	if since := now - e.scanned; since >= 0 && since < idleTopicScan.Milliseconds() {
-		return false
-	}
-	e.scanned = now
-	return ms.evictTopics(0, now-idleTopicAge.Milliseconds())
-}
-
-// evictTopics removes the unused topics whose last use was no later than the given time. It spares
-// the most recently used of them, up to a total weight of keep. It reports whether it removed any
-// topic.
-func (ms *master) evictTopics(keep int, before int64) (removed bool) {
-	type candidate struct {
-		*topic
-		used int64
-	}
-	var all []candidate
-	for _, t := range ms.registry.topics {
-		if used := t.lastUse.used.Load(); used <= before && t.unused() {
-			all = append(all, candidate{t, used})
-		}
-	}
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.used, a.used), cmp.Compare(b.number, a.number)) })
-	subs := map[*subscription]struct{}{}
-	for _, t := range all {
-		if keep -= topicWeight(t.dest); keep >= 0 || !t.lastUse.end(t.used) {
-			continue
-		}
-		for _, l := range t.listeners() { // the sources stay in the topic's subscriber list, so that they still receive a message that is being published
-			subs[l.sub] = struct{}{}
-		}
-		ms.registry.stored.noteEviction(t.topic)
-		ms.removeTopicLocked(t.topic)
-		removed = true
-	}
-	for s := range subs {
-		s.setTopics(slices.DeleteFunc(s.topics, func(t *topic) bool { return t.lastUse.ended() }))
-	}
-	return removed
 }

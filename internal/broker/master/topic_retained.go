@@ -185,12 +185,25 @@ func (ret *retainedStore) loadPage(after store.Pos, failed func()) []store.Store
 		if !ms.stopping.Load() && !ms.importing.Load() {
 			served = time.Now()
 		}
-		if d := time.Since(served); ms.demoted.Load() || d > importPatience && ms.importing.Swap(false) || d > exportPatience {
+		if ret.giveUp(time.Since(served)) {
 			ms.abort(broker.ErrUnknown)
 		}
 		_ = timing.Sleep(ms.ctx, loadRetry) // the loop checks the context
 	}
 	return nil
+}
+
+// giveUp reports whether the term must end, because a transfer has waited too long for unreadable notes. It then
+// also cancels a running import.
+func (ret *retainedStore) giveUp(waited time.Duration) bool {
+	if ret.master.demoted.Load() {
+		return true
+	}
+	if waited <= importPatience {
+		return false
+	}
+	wasImporting := ret.master.importing.Swap(false)
+	return wasImporting || waited > exportPatience
 }
 
 var errNotesUnreadable = errors.New("the retained messages and notes are unreadable")
@@ -379,7 +392,8 @@ func (ret *retainedStore) drop(e *retainedEntry, obsolete []store.Pos) []store.P
 // the older message for this topic's retained message.
 func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []store.Pos {
 	e := ret.topics[name]
-	if e == nil || !e.cleared || !ret.complete || ret.older[name] > 0 {
+	mayHideOlder := !ret.complete || ret.older[name] > 0
+	if e == nil || !e.cleared || mayHideOlder {
 		return obsolete
 	}
 	delete(ret.topics, name)

@@ -253,7 +253,9 @@ func (ws *wills) revoke(c *localConn) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	c.will.revoked = true
-	if w := ws.byClient[c.Info().ClientID]; ws.heldBy(c) != nil || w != nil && w.state == willInGrace && c.isUser(w.record) { // see handOver
+	w := ws.byClient[c.Info().ClientID]
+	handedOver := w != nil && w.state == willInGrace && c.isUser(w.record) // see handOver
+	if ws.heldBy(c) != nil || handedOver {
 		ws.enter(w, willEnded)
 	}
 }
@@ -269,7 +271,9 @@ func (ws *wills) limitDelay(c *localConn, d time.Duration) {
 func (ws *wills) delayedDestination(c *localConn) (d message.Destination) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if w := ws.byClient[c.Info().ClientID]; w != nil && w.Delay > elapsedDelay && w.state != willPublishing && !c.isUser(w.record) {
+	w := ws.byClient[c.Info().ClientID]
+	delayed := w != nil && w.Delay > elapsedDelay && w.state != willPublishing
+	if delayed && !c.isUser(w.record) {
 		return w.Message.Destination
 	}
 	return d

@@ -1,0 +1,35 @@
+package master
+
+// A settlement returns its credit at once and is never blocked, so consumers could outrun the log without
+// limit. The unlogged work consists of the settled messages and the delivery counts that wait for the log.
+// Above maxUnlogged of them, dispatch pauses in each mailbox that has more than freeUnlogged.
+const (
+	maxUnlogged  = 16384
+	freeUnlogged = 32
+)
+
+func (g *txWork) countUnlogged(sign int64) {
+	for _, a := range g.acks {
+		a.countUnlogged(sign)
+	}
+}
+
+func (a *ackSet) countUnlogged(sign int64) {
+	if a.source == nil {
+		return
+	}
+	a.source.box.addUnlogged(sign * int64(len(a.entries)))
+	for i := range a.more {
+		a.more[i].countUnlogged(sign)
+	}
+}
+
+func (b *mailbox) addUnlogged(n int64) {
+	b.unlogged.Add(n)
+	b.shard.master.unlogged.Add(n)
+}
+
+// awaitsLog reports whether the unlogged work pauses the dispatch.
+func (b *mailbox) awaitsLog() bool {
+	return b.unlogged.Load() > freeUnlogged && b.shard.master.unlogged.Load() > maxUnlogged
+}
