@@ -495,7 +495,7 @@ func (ms *master) eachSelected(ctx context.Context, op string, s *Selection, z *
 		var selected []Seen
 		for _, m := range page.Messages {
 			m.busy = m.busy || locked[m.at]
-			if left > 0 && !m.at.Since(mark) && match(m.entry()) && (z.filter == nil || z.filter(m.Message)) {
+			if left > 0 && z.selects(m.entry(), mark, match) {
 				if selected = append(selected, m); z.copies || !m.busy {
 					left--
 				}
@@ -514,13 +514,13 @@ func (ms *master) eachSelected(ctx context.Context, op string, s *Selection, z *
 // survey returns the messages that z would process now, and those that it would skip. It records the
 // latter in the review. If z has a target, ctx must be that of a dry run.
 func (ms *master) survey(ctx context.Context, op string, s *Selection, z *bulkOp) (v volume, skipped Change, err error) {
-	review, planned := ReviewOf(ctx), map[plannedTarget]volume{}
+	review := ReviewOf(ctx)
 	err = ms.eachSelected(ctx, op, s, z, true, func(ctx context.Context, page []Seen) error {
 		for i := range page {
 			m := &page[i]
 			if m.busy && !z.copies {
 				skipped.Busy++
-			} else if cause := z.plan(ctx, m, planned); cause != "" {
+			} else if cause := z.plan(ctx, m); cause != "" {
 				skipped.Left++
 				review.Cause = cmp.Or(review.Cause, cause)
 			} else {
@@ -543,7 +543,7 @@ type plannedTarget struct {
 }
 
 // plan adds a message to the planned volumes of its targets, or returns why the message would stay.
-func (z *bulkOp) plan(ctx context.Context, m *Seen, planned map[plannedTarget]volume) (cause string) {
+func (z *bulkOp) plan(ctx context.Context, m *Seen) (cause string) {
 	if z.to == nil {
 		return ""
 	}
@@ -561,12 +561,8 @@ func (z *bulkOp) plan(ctx context.Context, m *Seen, planned map[plannedTarget]vo
 	}
 	var room reservation
 	room.need(on.boxes, true, func() int { return storedSize(on.msg, m.bodySize) })
-	for box, need := range room {
-		to := plannedTarget{box.id, box.name}
-		planned[to] = planned[to].plus(need)
-		if full := box.full(volume{}, planned[to]); full != nil {
-			return full.explain()
-		}
+	if full := z.planRoom(room); full != nil {
+		return full.explain()
 	}
 	return ""
 }

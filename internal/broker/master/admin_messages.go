@@ -277,34 +277,86 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 	}, after, upTo, nil
 }
 
-// A bulkOp is an operator's removal, move or retry of messages of one queue. Only the queue's shard
-// uses it during a step.
+// A bulkOp is an operator's removal, move, retry, copy or restore of many messages. Each message that
+// leaves is a dlqMove, for which the bulkOp reserves space and counts the result.
+//
+// The messages of a queue come from its machine, in steps during which only the shard uses the bulkOp.
+// A bin entry has no machine, so a binRestore reads its messages and proposes their moves itself.
 type bulkOp struct {
+	box    *mailbox // the source
+	reason ledger.Reason
+	actor  *trace.Label
+	to     forwarder                   // nil: the messages are removed or restored
+	bin    store.QueueID               // bin entry for removed messages; 0: they are destroyed
+	filter func(*message.Message) bool // nil: all messages
+	memory bool                        // select only non-persistent messages
+	forced bool                        // a non-persistent message that the bin cannot keep is destroyed
+	urgent bool                        // senders or withheld messages wait for the removal, so it waits for no turn
+	copies bool                        // the messages stay in box
+
+	space   storeClaim               // send uses it, for one step at a time
+	full    map[*mailbox]*queueFull  // see reserve
+	planned map[plannedTarget]volume // see planRoom
+	change  Change
+	cause   string // see Review.Cause; constant once done has a value
+
+	bulkSteps
+}
+
+// bulkSteps is the state of a bulkOp that takes its messages from a machine.
+type bulkSteps struct {
 	queue.Seizure
-	box       *mailbox
-	reason    ledger.Reason
-	actor     *trace.Label
-	left      int                         // number of messages that may still be taken
-	mark      queue.Place                 // messages that arrived after this place are excluded
-	to        forwarder                   // nil: the messages are removed
-	bin       store.QueueID               // bin entry for removed messages; 0: they are destroyed
-	memory    bool                        // select only non-persistent messages
-	forced    bool                        // a non-persistent message that the bin cannot keep is destroyed
-	urgent    bool                        // senders or withheld messages wait for the removal, so it waits for no turn
-	filter    func(*message.Message) bool // nil: all messages
-	open      int                         // messages that are taken and not yet moved or put back
-	unspilled int                         // non-persistent messages that were put back; see maxUnspilled
-	copies    bool                        // the messages stay in box
-	full      map[*mailbox]*queueFull     // see dlqMove.reserve
-	cause     string                      // see Review.Cause; constant once done has a value
-	space     storeClaim                  // send uses it, for one step at a time
+	left      int         // number of messages that may still be taken
+	mark      queue.Place // messages that arrived after this place are excluded
+	open      int         // messages that are taken and not yet moved or put back
+	unspilled int         // non-persistent messages that were put back; see maxUnspilled
 	more      bool
-	cancelled bool // the caller has stopped waiting
-	sealed    bool // a planned transfer has ended the operation; constant once done has a value
-	change    Change
+	cancelled bool          // the caller has stopped waiting
+	sealed    bool          // a planned transfer has ended the operation; constant once done has a value
 	loaded    chan int      // the bytes that the current step has taken
 	stepped   chan struct{} // a step has ended, and another one is needed
 	done      chan Change
+}
+
+// reserve takes the room for one move. It gives up a full target for good, so that no message
+// overtakes one that was left behind.
+func (z *bulkOp) reserve(room reservation) *queueFull {
+	for box := range room {
+		if full := z.full[box]; full != nil {
+			return full
+		}
+	}
+	full := room.take()
+	if full != nil && !full.undecided {
+		put(&z.full, full.box, full)
+	}
+	return full
+}
+
+// planRoom is reserve for a dry run, in which the earlier messages have not reached their targets.
+func (z *bulkOp) planRoom(room reservation) *queueFull {
+	for box, need := range room {
+		to := plannedTarget{box.id, box.name}
+		put(&z.planned, to, z.planned[to].plus(need))
+		if full := box.full(volume{}, z.planned[to]); full != nil {
+			return full
+		}
+	}
+	return nil
+}
+
+// leave counts a selected message that stays in the source. The first cause is reported.
+func (z *bulkOp) leave(cause string) {
+	z.cause = cmp.Or(z.cause, cause)
+	z.change.Left++
+}
+
+// selects reports whether the operation applies to a message. match is the predicate of its Selection.
+func (z *bulkOp) selects(e *queue.Entry, mark queue.Place, match func(*queue.Entry) bool) bool {
+	if e.Since(mark) || !match(e) {
+		return false
+	}
+	return z.filter == nil || z.filter(e.Value.(*message.Message))
 }
 
 func (ms *master) runMove(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
@@ -336,7 +388,7 @@ func (ms *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulk
 		return Change{}, err
 	}
 	defer ms.handover.endRemoval()
-	z.actor, z.full = operatorLabel(userOf(ctx)), map[*mailbox]*queueFull{}
+	z.actor = operatorLabel(userOf(ctx))
 	z.left, z.mark, z.stepped, z.done = s.Most, mark, make(chan struct{}, 1), make(chan Change, 1)
 	if s.Most <= 0 {
 		z.left = math.MaxInt
@@ -346,9 +398,7 @@ func (ms *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulk
 		id = []byte(s.ID)
 	}
 	z.Seizure = queue.Seizure{Text: id, After: after, UpTo: last, Header: z.to == nil, Memory: z.memory, Taken: z.taken,
-		Match: func(e *queue.Entry) bool {
-			return !e.Since(z.mark) && match(e) && (z.filter == nil || z.filter(e.Value.(*message.Message)))
-		}}
+		Match: func(e *queue.Entry) bool { return z.selects(e, z.mark, match) }}
 	var stops int32
 	defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-stops) }})
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
@@ -536,8 +586,7 @@ func (z *bulkOp) putBack(e *queue.Entry, cause string) {
 }
 
 func (z *bulkOp) skip(cause string) {
-	z.cause = cmp.Or(z.cause, cause)
-	z.change.Left++
+	z.leave(cause)
 	z.closed()
 }
 

@@ -223,6 +223,10 @@ func TestMovesAndRestoresRespectTheStoreLimit(t *testing.T) {
 		want(Change{Left: 1})(r.b.Move(ctx, "v", Selection{}, queueNamed("c")))
 		want(Change{Done: 2})(r.b.Move(ctx, "a", Selection{}, queueNamed("c")))
 		r.b.current().usage.store.left.Store(1)
+		preview = &Review{DryRun: true}
+		if _, err := r.b.RestoreFromBin(WithReview(ctx, preview), r.b.InBin()[0].ID); err != ErrDryRun || preview.Expected != (Change{Done: 1, Left: 1}) {
+			t.Errorf("preview of the restore: %+v, %v", preview, err)
+		}
 		want(Change{Done: 1, Left: 1})(r.b.RestoreFromBin(ctx, r.b.InBin()[0].ID))
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -40,10 +41,8 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	if err != nil {
 		return Change{}, err
 	}
-	back := binRestore{master: ms, from: q, to: box, review: ReviewOf(ctx), space: storeClaim{keepFree: binMinFreeSpace}}
-	if info, ok := ms.cfg.Store.Queue(box.id); ok && box.durable != nil && box.id != q.Binned.Queue {
-		back.mayRepeat = info.Last > 0
-	}
+	back := newBinRestore(ReviewOf(ctx), q, box)
+	defer func() { back.review.Cause = back.cause }()
 	if !back.review.DryRun {
 		box.baseLane()
 		if err := box.awaitCounts(ctx); err != nil {
@@ -60,7 +59,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	}
 	if back.review.DryRun {
 		back.review.Expected = back.change
-		return Change{}, back.review.proceed(back.planned.messages, false)
+		return Change{}, back.review.proceed(int64(back.change.Done), false)
 	}
 	if q.Binned.How == store.HowRemoved {
 		return back.change, nil // further removals may use the entry; binExpiryLoop deletes it
@@ -147,93 +146,119 @@ func (ms *master) restoreDurable(ctx context.Context, op string, want store.Subs
 	return box, nil
 }
 
-// A binRestore moves the messages of a bin entry to a mailbox, one batch at a time.
+// A binRestore is the bulkOp that moves the messages of a bin entry to a mailbox, one batch at a time.
+// Unlike the moves of a queue, it ends at the first message that does not fit.
 type binRestore struct {
+	bulkOp
 	master *master
+	review *Review
 	from   *store.QueueInfo
-	to     *mailbox
-	after  store.Pos
-	change Change
+	target *mailbox
+	after  store.Pos // the last message that was restored or skipped
+	passed int       // messages up to after
 
 	mayRepeat bool // the target is a recreated subscription, which may have begun with other copies of the messages
-
-	review  *Review
-	space   storeClaim
-	passed  int    // messages up to after
-	planned volume // the messages of a dry run
 }
 
-// A restoredMessage is a message in a proposed restore batch.
-type restoredMessage struct {
-	msg     *message.Message
-	missing int // the length of the body
-	failed  uint32
-	room    reservation
+func newBinRestore(review *Review, from *store.QueueInfo, target *mailbox) *binRestore {
+	r := &binRestore{master: target.shard.master, review: review, from: from, target: target}
+	r.box, r.reason = &mailbox{id: from.ID, shard: target.shard}, ledger.Moved
+	r.space.keepFree = binMinFreeSpace
+	if target.durable != nil && target.id != from.Binned.Queue {
+		info, ok := r.master.cfg.Store.Queue(target.id)
+		r.mayRepeat = ok && info.Last > 0
+	}
+	return r
 }
 
-func (b *binRestore) step(ctx context.Context, op string) (more bool, err error) {
+// step restores the next batch of messages.
+func (r *binRestore) step(ctx context.Context, op string) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, &broker.Error{Kind: broker.KindInternal, Op: op, Detail: "interrupted before all messages were restored", Err: err}
 	}
-	list, err := walkQueue(b.master.cfg.Store, b.from.ID).seek(b.after).page(moveBatchMessages, moveBatchBytes)
-	if err != nil || len(list) == 0 {
+	list, err := r.box.walk().seek(r.after).page(moveBatchMessages, moveBatchBytes)
+	if len(list) == 0 {
 		return false, err
 	}
-	taken, err := b.inUse(ctx, list)
+	taken, err := r.inUse(ctx, list)
 	if err != nil {
 		return false, err
 	}
+	clear(r.full) // no message was left behind yet
 	var batch store.Batch
-	var on []restoredMessage
-	for bodies := 0; len(list) > 0 && (bodies < moveBatchBodyBytes || len(on) == 0); list = list[1:] {
+	var moves []*dlqMove
+	for bodies := 0; len(list) > 0 && bodies < moveBatchBodyBytes; list = list[1:] {
 		st := &list[0]
 		if st.Locked || taken[st.Pos] {
-			b.after, b.passed = st.Pos, b.passed+1
-			b.change.Busy++
+			r.pass(st)
+			r.change.Busy++
 			continue
 		}
 		m, err := message.DecodeHeader(st.Header)
 		if err != nil {
-			return false, errors.Join(err, b.log(ctx, op, &batch, on))
+			return false, errors.Join(err, r.propose(ctx, op, &batch, moves))
 		}
-		if !b.review.Force && b.to.discardsAsExpired(m) {
-			b.after, b.passed = st.Pos, b.passed+1
-			b.change.Left++
-			b.review.Cause = "the message has expired, and the policy would discard it" + b.review.forceHint("restores it all the same")
+		if !r.review.Force && r.target.discardsAsExpired(m) {
+			r.pass(st)
+			r.leave("the message has expired, and the policy would discard it" + r.review.forceHint("restores it all the same"))
 			continue
 		}
-		failed := st.Count
-		if b.mayRepeat || st.Index < b.master.cfg.Store.TermIndex() || st.Pos.Seq > b.from.Last {
-			failed = max(failed, 1) // a consumer may have seen the message or a copy, or its count is still on its way
-		}
-		m, header := b.master.storedAsCopy(m, st.Header, b.to)
-		room, full := b.reserve(ctx, len(header)+st.BodySize, len(on) == 0)
-		if full != nil && len(on) > 0 {
+		move := r.moveOf(st, m)
+		if full := r.findRoom(ctx, move, len(moves) == 0); full != nil && len(moves) > 0 {
 			break // the next step decides, when this batch is applied
 		} else if full != nil {
-			b.leaveRest(full.explain())
+			r.leaveRest(full.explain())
 			return false, nil
 		}
-		if err := b.space.take(ctx, b.master, len(header)+st.BodySize, 1); err != nil {
-			room.release()
-			b.leaveRest(err.Error())
-			return false, b.log(ctx, op, &batch, on)
+		if err := r.space.take(ctx, r.master, len(move.header)+st.BodySize, 1); err != nil {
+			move.room.release()
+			r.leaveRest(err.Error())
+			return false, r.propose(ctx, op, &batch, moves)
 		}
-		if b.after, b.passed = st.Pos, b.passed+1; b.review.DryRun {
+		if r.pass(st); r.review.DryRun {
+			r.change.Done++
 			continue
 		}
-		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
-		on = append(on, restoredMessage{m, int(st.BodySize), failed, room})
-		if st.BodySize <= store.PartSize {
-			bodies += st.BodySize
-		}
+		size, _ := move.log(&batch) // the move has a stored target
+		moves, bodies = append(moves, move), bodies+size
 	}
-	return true, b.log(ctx, op, &batch, on)
+	return true, r.propose(ctx, op, &batch, moves)
 }
 
-func (b *binRestore) leaveRest(cause string) {
-	b.change.Left += max(int(b.from.Depth)-b.passed, 1)
-	b.review.Cause = cause
+// pass makes the next step begin after st.
+func (r *binRestore) pass(st *store.Stored) { r.after, r.passed = st.Pos, r.passed+1 }
+
+// leaveRest counts the remaining messages without reading them.
+func (r *binRestore) leaveRest(cause string) {
+	r.change.Left += max(int(r.from.Depth)-r.passed, 1)
+	r.cause = cause
+}
+
+// moveOf returns the move that restores st. m is its decoded header.
+func (r *binRestore) moveOf(st *store.Stored, m *message.Message) *dlqMove {
+	e := &queue.Entry{Place: storedPlace(st.Pos), Count: st.Count, Bare: st.BodySize > 0, Missing: st.BodySize}
+	if r.mayRepeat || st.Index < r.master.cfg.Store.TermIndex() || st.Seq > r.from.Last {
+		e.Count = max(e.Count, 1) // a consumer may have seen the message or a copy, or its count is still on its way
+	}
+	move := &dlqMove{box: r.box, fromBin: true, entry: e, msg: m, reason: r.reason, bulk: &r.bulkOp, to: dlqTarget{boxes: []*mailbox{r.target}}}
+	move.letter, move.header = r.master.storedAsCopy(m, st.Header, r.target)
+	return move
+}
+
+// findRoom reserves or plans the space for a move. Only the first move of a batch may wait for
+// messages in flight, because a later one would wait for the batch itself.
+func (r *binRestore) findRoom(ctx context.Context, move *dlqMove, first bool) *queueFull {
+	if r.review.DryRun {
+		move.needRoom()
+		full := r.planRoom(move.room)
+		move.room = nil // nothing was taken
+		return full
+	}
+	full := move.reserve()
+	if full != nil && full.undecided && first {
+		return move.room.takeSettled(ctx)
+	}
+	return full
 }
 
 // discardsAsExpired reports whether a stored message would expire in the mailbox at once, and leave no dead letter.
@@ -245,83 +270,56 @@ func (b *mailbox) discardsAsExpired(m *message.Message) bool {
 	return fate.discarded || fate.to.IsZero()
 }
 
-// reserve takes space for one message. It may wait only for the first message of a batch.
-func (b *binRestore) reserve(ctx context.Context, size int, first bool) (room reservation, full *queueFull) {
-	room.need([]*mailbox{b.to}, true, func() int { return size })
-	switch next := b.planned.plus(volume{1, int64(size)}); {
-	case b.review.DryRun:
-		if room != nil {
-			full = b.to.full(volume{}, next)
-		}
-		if full == nil {
-			b.planned = next
-		}
-		return nil, full
-	case first:
-		return room, room.takeSettled(ctx)
-	}
-	return room, room.take()
-}
-
-// log proposes a batch, waits for the result, and posts the restored messages to the queue's shard.
-func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on []restoredMessage) error {
-	if len(on) == 0 {
+// propose logs a batch of moves, and waits until they have arrived.
+func (r *binRestore) propose(ctx context.Context, op string, batch *store.Batch, moves []*dlqMove) error {
+	if len(moves) == 0 {
 		return nil
 	}
-	if b.to.durable != nil && !b.to.admitRetry() {
-		for _, m := range on {
-			m.room.release()
+	release := func() {
+		for _, move := range moves {
+			move.room.release()
 		}
-		return broker.Errorf(broker.KindInUse, op, "a bridge is deleting the subscription %q: try again", b.to.durable.Name)
 	}
-	type result struct {
-		done, left int
-		err        error
+	if r.target.durable != nil && !r.target.admitRetry() {
+		release()
+		return broker.Errorf(broker.KindInUse, op, "a bridge is deleting the subscription %q: try again", r.target.durable.Name)
 	}
-	ended := make(chan result, 1)
-	b.master.propose(batch, func(res store.Result, err error) {
-		r := result{err: storeError(op, err)}
+	var applied Change // apart from r.change, because the callback can outlast the request
+	err := r.master.proposeThen(ctx, op, batch, func(res store.Result, _ error) {
+		defer release()
 		for i := range res.Ops {
 			switch out := &res.Ops[i]; out.Code {
 			case store.Done:
-				r.done++
-				m := on[i]
-				b.to.enqueued(m.msg, m.missing > 0, out.Seqs[0], nil, 0)
-				b.to.shard.inbox.post(event{kind: evArrive, box: b.to, msg: m.msg, missing: m.missing, lane: b.to.lane(m.msg), seq: uint64(out.Seqs[0]), failed: m.failed})
+				applied.Done++
+				moves[i].arrive(out)
 			case store.Locked:
-				r.left++
+				applied.Busy++
 			}
 		}
-		for _, m := range on {
-			m.room.release()
-		}
-		ended <- r
 	})
-	select {
-	case r := <-ended:
-		b.change.Done += r.done
-		b.change.Busy += r.left
-		if r.err == nil && b.to.removed.Load() {
-			r.err = broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", b.to.dest)
-		}
-		return r.err
-	case <-ctx.Done():
-		return &broker.Error{Kind: broker.KindUnknown, Op: op, Err: ctx.Err()}
+	if err != nil {
+		return err
 	}
+	r.change.Done += applied.Done
+	r.change.Busy += applied.Busy
+	if r.target.removed.Load() {
+		return broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", r.target.dest)
+	}
+	return nil
 }
 
 // inUse returns the messages of list that a consumer has held since before the purge, or that an
 // open transaction has acknowledged.
-func (b *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.Pos]bool, error) {
-	if b.from.Binned.How != store.HowPurged || b.from.Binned.Queue != b.to.id {
-		return b.master.orphanAcks.among(b.from.Binned.Queue, list), nil
+func (r *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.Pos]bool, error) {
+	if r.from.Binned.How != store.HowPurged || r.from.Binned.Queue != r.target.id {
+		return r.master.orphanAcks.among(r.from.Binned.Queue, list), nil
 	}
 	found := make(chan map[store.Pos]bool, 1)
-	b.to.shard.inbox.post(event{kind: evFunc, box: b.to, call: func() {
+	r.target.shard.inbox.post(event{kind: evFunc, box: r.target, call: func() {
 		taken := map[store.Pos]bool{}
 		for i := range list {
 			p := list[i].Pos
-			if m := b.to.machine; m != nil && m.Find(storedPlace(p)) != nil {
+			if m := r.target.machine; m != nil && m.Find(storedPlace(p)) != nil {
 				taken[p] = true
 			}
 		}
@@ -332,7 +330,7 @@ func (b *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.
 		return taken, nil
 	case <-ctx.Done():
 		return nil, &broker.Error{Kind: broker.KindInternal, Err: ctx.Err()}
-	case <-b.master.ctx.Done():
+	case <-r.master.ctx.Done():
 		return nil, &broker.Error{Kind: broker.KindNotMaster, Detail: "the broker is stopping"}
 	}
 }

@@ -39,8 +39,8 @@ type dlqTarget struct {
 	mirrorTopics []*topic   // likewise for forwarded
 }
 
-// A dlqMove is a pending move of one message out of its mailbox: to a dead letter queue, to the
-// bin, or to a destination that an operator chose.
+// A dlqMove is a pending move of one message: to a dead letter queue, into or out of the bin, or to
+// a destination that an operator chose.
 type dlqMove struct {
 	box    *mailbox
 	entry  *queue.Entry
@@ -55,6 +55,7 @@ type dlqMove struct {
 	bin    store.QueueID    // bin entry for a removed message, or for the original of a letter that bridges may skip; 0: none
 	to     dlqTarget
 
+	fromBin     bool         // box stands in for a bin entry
 	unreported  *queue.Cause // see adviseFailure; nil for an operator's move
 	startExcess bool         // the message exceeded the limit of box when this term began
 
@@ -69,7 +70,7 @@ type dlqMove struct {
 
 // exit returns the exit that removes the message from its source mailbox.
 func (b *dlqMove) exit() *exit {
-	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header}
+	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header, fromBin: b.fromBin}
 }
 
 // dlqMoves holds the pending moves of a shard. Only the shard uses it.
@@ -207,24 +208,18 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 // noTarget is the cause for a message that stays in its mailbox because it has no stored target.
 const noTarget = "no queue or durable subscription would store the message"
 
-// reserve takes space in the targets. An operator's move displaces no message, and gives up a full
-// target for good, so that no message overtakes one that was left behind.
-func (b *dlqMove) reserve() *queueFull {
+// needRoom sets room to the space that the move needs in its targets. An operator's move displaces no message.
+func (b *dlqMove) needRoom() {
 	b.room = nil
 	b.room.need(b.to.boxes, b.bulk != nil || b.overflowReturns(), func() int { return storedSize(b.letter, max(len(b.letter.Body), b.entry.Missing)) })
-	if b.bulk == nil {
-		return b.room.take()
+}
+
+// reserve takes space in the targets.
+func (b *dlqMove) reserve() *queueFull {
+	if b.needRoom(); b.bulk != nil {
+		return b.bulk.reserve(b.room)
 	}
-	for box := range b.room {
-		if full := b.bulk.full[box]; full != nil {
-			return full
-		}
-	}
-	full := b.room.take()
-	if full != nil && !full.undecided {
-		b.bulk.full[full.box] = full
-	}
-	return full
+	return b.room.take()
 }
 
 // overflowReturns reports whether the message that an overflowing dead letter displaces could in turn overflow into
@@ -294,6 +289,9 @@ func (b *dlqMove) send() outgoing {
 	s := outgoing{msg: b.letter, boxes: b.stored(), stored: len(b.stored())}
 	if b.entry.Bare {
 		s.missing = max(b.entry.Missing, 1) // the length of an unreadable body is unknown
+	}
+	if b.fromBin {
+		s.failed = b.entry.Count
 	}
 	return s
 }

@@ -29,6 +29,7 @@ type exit struct {
 	bin     store.QueueID
 	header  []byte
 	body    []byte
+	fromBin bool // box stands in for a bin entry, and the only target keeps the count of entry
 
 	// These fields apply to an exit of all messages.
 	toBin     bool
@@ -53,6 +54,8 @@ func (x *exit) log(b *store.Batch) bool {
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: x.bin}}, Header: x.header, Body: x.body})
 	case x.bin != 0:
 		b.Shift(box.id, box.pos(e), x.bin, 0, countInBin(e), x.header)
+	case x.fromBin:
+		b.Shift(box.id, box.pos(e), x.targets[0].Queue, x.targets[0].Lane, e.Count, x.header)
 	case len(x.targets) == 1 && !e.Volatile:
 		b.Move(box.id, box.pos(e), x.targets[0].Queue, x.targets[0].Lane, x.header)
 	default:

@@ -252,6 +252,10 @@ func TestOperatorsNeitherExceedNorDisplace(t *testing.T) {
 			r.wantBodies("q", "4", "5")
 			r.must(r.b.Purge(ctx, "small"))
 			c.sends(small, 6, 6)
+			preview = &Review{DryRun: true}
+			if _, err := r.b.RestoreFromBin(WithReview(ctx, preview), r.b.InBin()[0].ID); err != ErrDryRun || preview.Expected != (Change{Done: 2, Left: 1}) || !strings.Contains(preview.Cause, "maxQueueMessages of 3") {
+				t.Errorf("preview of the restore: %+v, %v", preview, err)
+			}
 			if got, err := r.b.RestoreFromBin(ctx, r.b.InBin()[0].ID); got != (Change{Done: 2, Left: 1}) || err != nil {
 				t.Errorf("restored %+v, %v", got, err)
 			}
