@@ -92,7 +92,8 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 		return err
 	}
 	consumerQueue := ms.rules().virtualTopics().feed(d) && withSingleTail(d) == d
-	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) && !consumerQueue || d.Composite() {
+	pattern := wildcard.IsPattern(d.Name) && !consumerQueue
+	if d.Kind.IsTemp() || pattern || d.Composite() {
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s: name a single queue or topic that is not temporary, without wildcards or commas", d)
 	}
 	if d.Kind == message.Topic {

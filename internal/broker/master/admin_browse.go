@@ -35,6 +35,14 @@ type Question struct {
 	counts bool // see Count
 }
 
+// accepts reports whether m satisfies ID and Match. The browser applies Selector.
+func (q *Question) accepts(m *message.Message) bool {
+	if q.ID != "" && !trace.HasID(m, q.ID) {
+		return false
+	}
+	return q.Match == nil || q.Match(m)
+}
+
 // A Seen is a pending message that Browse has found.
 type Seen struct {
 	Place       Place
@@ -151,7 +159,7 @@ type browseResult struct {
 // add adds a message from the browser to the page, if the message matches.
 func (v *browseQuery) add(e *queue.Entry) {
 	m := e.Value.(*message.Message)
-	if v.ID != "" && !trace.HasID(m, v.ID) || v.Match != nil && !v.Match(m) {
+	if !v.accepts(m) {
 		return
 	}
 	if v.counts {
@@ -180,7 +188,8 @@ func (v *browseQuery) add(e *queue.Entry) {
 
 // full reports whether the page must be returned although the queue has more messages.
 func (v *browseQuery) full() bool {
-	late := v.browser.cursor != v.start && time.Now().After(v.until) && !(v.Patient && len(v.page.Messages) == 0)
+	awaitsFirst := v.Patient && len(v.page.Messages) == 0
+	late := v.browser.cursor != v.start && time.Now().After(v.until) && !awaitsFirst
 	return v.browser.credit <= 0 || v.page.bytes >= maxPageBytes || late
 }
 
@@ -551,7 +560,8 @@ func (z *bulkOp) plan(ctx context.Context, m *Seen) (cause string) {
 	if err != nil {
 		return err.Error()
 	}
-	if on == nil || !z.copies && !slices.ContainsFunc(on.boxes, func(b *mailbox) bool { return b.id != 0 || !m.Message.Persistent }) {
+	keeps := func(b *mailbox) bool { return b.id != 0 || !m.Message.Persistent }
+	if on == nil || !z.copies && !slices.ContainsFunc(on.boxes, keeps) {
 		return noTarget
 	}
 	if ReviewOf(ctx).DryRun {

@@ -172,7 +172,10 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return hasFailed(m) && (box.isDLQ() || ms.isDLQ(m.Destination) || !ms.rules().Policies.IsDLQ(m.Original.Name))
+		if !hasFailed(m) {
+			return false
+		}
+		return box.isDLQ() || ms.isDLQ(m.Destination) || !ms.rules().Policies.IsDLQ(m.Original.Name)
 	}
 	forced := ReviewOf(ctx).Force
 	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ledger.Retried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
@@ -273,7 +276,13 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 	}
 	selected := box.matcher(sel)
 	return func(e *queue.Entry) bool {
-		return (places == nil || places[e.Place]) && (s.ID == "" || trace.HasID(e.Value.(*message.Message), s.ID)) && selected(e) && inGroup(e)
+		if places != nil && !places[e.Place] {
+			return false
+		}
+		if s.ID != "" && !trace.HasID(e.Value.(*message.Message), s.ID) {
+			return false
+		}
+		return selected(e) && inGroup(e)
 	}, after, upTo, nil
 }
 

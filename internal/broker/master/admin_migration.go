@@ -35,7 +35,10 @@ func (ms *master) checkIntact(spec *broker.Spec) error {
 // checkDamageStays refuses an operator's request that could remove the damaged messages on which checkIntact depends.
 func (ms *master) checkDamageStays(op string, v *Review) error {
 	unfinished := func(q store.QueueInfo) bool { return q.Name == "Quorate.Migration" && q.Depth > 0 }
-	if v.Force || v.client || !ms.isDamaged() || !slices.ContainsFunc(ms.cfg.Store.Queues(), unfinished) {
+	if v.Force || v.client {
+		return nil
+	}
+	if !ms.isDamaged() || !slices.ContainsFunc(ms.cfg.Store.Queues(), unfinished) {
 		return nil
 	}
 	return broker.Errorf(broker.KindInUse, op, "the store has damaged messages, and the source of an unfinished migration may have good copies: "+

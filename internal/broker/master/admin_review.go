@@ -96,7 +96,8 @@ const internalQueue = "is internal to quorate import and quorate migrate, which 
 // checkInternalConsumer refuses an application's consumer of a migration queue.
 func (c *localConn) checkInternalConsumer(spec *broker.Spec, all []message.Destination) error {
 	for _, d := range all {
-		if policy.IsMigrationQueue(d) && !spec.Browser && !wildcard.IsPattern(d.Name) && !strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix) {
+		named := policy.IsMigrationQueue(d) && !wildcard.IsPattern(d.Name)
+		if named && !spec.Browser && !strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix) {
 			return broker.Errorf(broker.KindInvalidDestination, "subscribe", "%s %s: use a browser to read it", d, internalQueue)
 		}
 	}
@@ -109,7 +110,8 @@ func checkTarget(op string, d message.Destination) error {
 	if slices.ContainsFunc(all, policy.IsMigrationQueue) {
 		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", d, internalQueue)
 	}
-	if (op == "move" || op == "retry") && len(all) > 1 && slices.ContainsFunc(all, func(one message.Destination) bool { return one.Kind == message.TempQueue }) {
+	moves := op == "move" || op == "retry"
+	if moves && len(all) > 1 && slices.ContainsFunc(all, func(one message.Destination) bool { return one.Kind == message.TempQueue }) {
 		return broker.Errorf(broker.KindInvalidArgument, op, "%s is a list with a temporary queue: move the messages to one of its destinations", d)
 	}
 	return checkNames(op, d)
@@ -128,9 +130,10 @@ type storeClaim struct {
 // rearrange a full store.
 func (c *storeClaim) take(ctx context.Context, ms *master, size, added int) error {
 	s, n := &ms.usage.store, int64(size)
+	atLimit := func() bool { return s.refuses(n) || s.left.Load() <= c.planned }
 	switch grows := n * int64(max(added, 0)); {
 	case c.refusal != nil:
-	case s.disk.Load()-c.planned < n+c.keepFree || grows > 0 && (s.refuses(n) || s.left.Load() <= c.planned):
+	case s.disk.Load()-c.planned < n+c.keepFree, grows > 0 && atLimit():
 		c.refusal = broker.Errorf(broker.KindResourceLimit, "", "the store has no space within its limit of %d bytes: consume messages, free disk space or raise storeUsage", ms.usage.storeLimit().max)
 	case ReviewOf(ctx).DryRun:
 		c.planned += grows

@@ -132,8 +132,10 @@ func (ms *master) restoreDurable(ctx context.Context, op string, want store.Subs
 		if strings.HasPrefix(want.Name, bridgePrefix) {
 			ms.cfg.Logger.Warn("A bridge's subscription was restored from the bin: if its messages are not forwarded, reconnect that bridge", "client", broker.Clip(want.Client), "subscription", broker.Clip(want.Name))
 		}
+		box, backfilling = find()
+		created := box != nil && *box.durable == want
 		// A consumer whose topics are rewritten would replace the subscription.
-		if box, backfilling = find(); box != nil && *box.durable == want && !broker.IsShared(&want) && withSingleTail(box.dest) == box.dest {
+		if created && !broker.IsShared(&want) && withSingleTail(box.dest) == box.dest {
 			_ = ms.openDurable(ctx, want) // announces it to the bridges; if that fails, its subscriber has done so
 		}
 	}

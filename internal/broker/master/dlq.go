@@ -121,7 +121,8 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 	}
 	fate := box.fateOf(e, m, cause)
 	to := fate.to
-	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !fate.discarded {
+	failed := cause == queue.Rejected || cause == queue.Exhausted
+	if failed && to.IsZero() && !fate.discarded {
 		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
 		return
 	}
@@ -181,18 +182,28 @@ func (s *shard) addDeadLetter(b dlqMove) {
 // keepsOriginIn reports whether a dead letter keeps its first origin when it fails in d, or is moved there from the
 // queue from. Of several copies, only the one at the letter's destination does, or a retry would duplicate the message.
 func (ms *master) keepsOriginIn(d, from message.Destination, m *message.Message) bool {
-	if !hasFailed(m) || m.Original.IsZero() || ms.isDLQ(m.Original) || from != m.Destination && !ms.onlyCopy(from, m) {
+	if !hasFailed(m) || m.Original.IsZero() || ms.isDLQ(m.Original) {
+		return false // no origin is worth keeping
+	}
+	if from != m.Destination && !ms.onlyCopy(from, m) {
 		return false
 	}
-	return ms.isDLQ(d) || d == sharedQueueOf(&ms.policy(d).DeadLetter) || ms.isDLQ(m.Destination) && ms.onlyCopy(d, m)
+	if ms.isDLQ(d) || d == sharedQueueOf(&ms.policy(d).DeadLetter) {
+		return true
+	}
+	return ms.isDLQ(m.Destination) && ms.onlyCopy(d, m)
 }
 
 // onlyCopy reports whether the rules store m nowhere but in the queue d.
 func (ms *master) onlyCopy(d message.Destination, m *message.Message) bool {
 	rt, err := ms.plannedRoute(m.Destination)
-	return err == nil && d.Kind == message.Queue && !slices.ContainsFunc(rt.legs, func(l leg) bool {
-		return l.to != d && l.takes(m) && (l.to.Kind == message.Queue || len(ms.registry.durablesOf(l.to.Name)) > 0)
-	})
+	if err != nil || d.Kind != message.Queue {
+		return false
+	}
+	stores := func(to message.Destination) bool {
+		return to.Kind == message.Queue || len(ms.registry.durablesOf(to.Name)) > 0
+	}
+	return !slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to != d && l.takes(m) && stores(l.to) })
 }
 
 // keepOrigin gives letter the origin of the earlier dead letter that has failed in its dead letter queue.
@@ -208,7 +219,16 @@ func keepOrigin(letter, earlier *message.Message) {
 
 // describesOrigin reports whether p complements the original destination of a dead letter.
 func describesOrigin(p message.Property) bool {
-	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propUnverified || p.Name == propTopic || p.Name == propFailedAt
+	switch p.Name {
+	case propSubscription, propUnrouted, propUnverified, propTopic, propFailedAt:
+		return true
+	}
+	return false
+}
+
+// describesFailure reports whether p is one of ActiveMQ's properties of a dead letter.
+func describesFailure(p message.Property) bool {
+	return p.Name == propCause || p.Name == propExpiration || p.Name == propMode
 }
 
 // addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.
@@ -277,20 +297,34 @@ func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) 
 // topicDeadLetter returns the dead letter policy of one topic of a subscription. If the limits of that topic might not
 // have removed the message, the result keeps it.
 func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) policy.DeadLetter {
-	sub, topic := b.policy(), b.shard.master.policy(message.Destination{Kind: message.Topic, Name: name})
-	asStrict := func(limit, other int64) bool { return other <= 0 || limit > 0 && limit <= other }
+	topic := b.shard.master.policy(message.Destination{Kind: message.Topic, Name: name})
 	p := topic.DeadLetter
-	switch {
-	case cause == queue.Expired, cause == queue.Rejected && topic.RedeliveryDelay <= 0:
-	case cause == queue.Overflow && topic.Overflow == policy.OverflowDropOldest && asStrict(topic.QueueMessages, sub.QueueMessages) && asStrict(topic.QueueBytes, sub.QueueBytes):
-	case (cause == queue.Exhausted || cause == queue.Rejected && sub.RedeliveryDelay > 0) && asStrict(int64(topic.MaxRedeliveries)+1, int64(sub.MaxRedeliveries)+1):
-	default:
-		if p.Kind == policy.DeadLetterDiscard {
-			p = policy.Default().DeadLetter
-		}
-		p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, true, false, 0
+	if wouldAlsoRemove(topic, b.policy(), cause) {
+		return p
 	}
+	if p.Kind == policy.DeadLetterDiscard {
+		p = policy.Default().DeadLetter
+	}
+	p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, true, false, 0
 	return p
+}
+
+// wouldAlsoRemove reports whether the policy of a topic would have removed a message that the policy
+// of its subscription has removed.
+func wouldAlsoRemove(topic, sub *policy.Policy, cause queue.Cause) bool {
+	asStrict := func(limit, other int64) bool { return other <= 0 || limit > 0 && limit <= other }
+	givesUpAsSoon := asStrict(int64(topic.MaxRedeliveries)+1, int64(sub.MaxRedeliveries)+1)
+	switch cause {
+	case queue.Expired:
+		return true
+	case queue.Exhausted:
+		return givesUpAsSoon
+	case queue.Rejected: // with a redelivery delay, only the last rejection removes a message
+		return topic.RedeliveryDelay <= 0 || sub.RedeliveryDelay > 0 && givesUpAsSoon
+	case queue.Overflow:
+		return topic.Overflow == policy.OverflowDropOldest && asStrict(topic.QueueMessages, sub.QueueMessages) && asStrict(topic.QueueBytes, sub.QueueBytes)
+	}
+	return false
 }
 
 // deadLettersTo returns the dead letter destination for a message of the mailbox, or the zero
@@ -304,18 +338,26 @@ func (b *mailbox) deadLettersTo(p *policy.DeadLetter, e *queue.Entry, m *message
 			return message.Destination{}
 		}
 	}
-	if (p.Kind == policy.DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
+	failsAgain := b.isDLQ() && isDeadLetter(m)
+	if failsAgain && (p.Kind == policy.DeadLetterIndividual || cause == queue.Expired) {
 		return message.Destination{}
 	}
 	to := b.shard.master.deadLetterDestination(p, b, from)
-	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to) ||
-		mayCirculate(m, b.recipientsOf(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause))) {
+	if to.Kind.IsTopic() && isDeadLetter(m) && b.mayLoop(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause) {
 		to = sharedQueueOf(p) // with wildcard subscribers, each round through a topic would multiply the copies
 	}
 	if to == b.dest && b.durable == nil {
 		return message.Destination{}
 	}
 	return to
+}
+
+// mayLoop reports whether a dead letter that has failed again could keep passing through the topic fate.to.
+func (b *mailbox) mayLoop(e *queue.Entry, m *message.Message, fate letterFate, cause queue.Cause) bool {
+	if cause == queue.Expired || cause == queue.Overflow {
+		return true // such a cycle needs no consumer
+	}
+	return b.mayReceiveFrom(fate.to) || mayCirculate(m, b.recipientsOf(e, m, fate, cause))
 }
 
 // recipientsOf returns the mailboxes of a dead letter topic that would select the dead letter of m.
@@ -335,7 +377,8 @@ func (ms *master) unroutableLetter(m *message.Message, cause error) *message.Mes
 	for _, one := range parts {
 		own := ms.policy(one).DeadLetter
 		own.TopicForQueues, own.TopicForTopics = false, false // a topic without a subscriber would drop the message
-		if !own.Discards(!persistent && !ms.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected) && (p == nil || own.KeepsLonger(p)) {
+		volatile := !persistent && !ms.rules().forcesPersistent(one) || one.Kind.IsTemp()
+		if !own.Discards(volatile, queue.Rejected) && (p == nil || own.KeepsLonger(p)) {
 			p = &own
 		}
 	}
@@ -372,11 +415,14 @@ func sharedQueueOf(p *policy.DeadLetter) message.Destination {
 // share one queue. It has the strategy's affixes, because the shared dead letter queue can have other readers and limits.
 func (ms *master) deadLetterDestination(p *policy.DeadLetter, b *mailbox, from message.Destination) message.Destination {
 	to, reg := ms.confined(b.deadLetterDestination(p, from.Name)), &ms.registry
-	if to.Kind != message.Queue || to == sharedQueueOf(p) || !reg.resources.halfOfDestinations() || reg.has(to) {
+	individual := to.Kind == message.Queue && to != sharedQueueOf(p)
+	if !individual || !reg.resources.halfOfDestinations() || reg.has(to) {
 		return to
 	}
+	perDurable := p.PerDurable && b.durable != nil
 	limitsUsers := reg.resources.limit[resDestination].user != nil
-	if p.PerDurable && b.durable != nil || limitsUsers && (ms.rules().Policies.DeadLetterTo(from) || !reg.has(from)) {
+	uncharged := func() bool { return ms.rules().Policies.DeadLetterTo(from) || !reg.has(from) }
+	if perDurable || limitsUsers && uncharged() {
 		common := *p
 		common.PerDurable = false
 		return b.deadLetterDestination(&common, "Quorate.Overflow")
@@ -440,9 +486,7 @@ func minimalDeadLetter(letter *message.Message) *message.Message {
 	if c.Identity = ""; !isDeadLetter(letter) {
 		return &c
 	}
-	c.Properties = slices.DeleteFunc(slices.Clone(letter.Properties), func(p message.Property) bool {
-		return p.Name == propCause || p.Name == propExpiration || p.Name == propMode
-	})
+	c.Properties = slices.DeleteFunc(slices.Clone(letter.Properties), describesFailure)
 	c.Properties = append(c.Properties, message.Property{Name: propCause, Value: ""})
 	if slices.ContainsFunc(c.Properties, describesOrigin) && len(c.AppendHeader(nil)) > store.MaxHeader {
 		c.Properties, c.Original = slices.DeleteFunc(c.Properties, describesOrigin), message.Destination{}
@@ -477,7 +521,8 @@ func deadLetter(m *message.Message, box *mailbox, fate letterFate, cause string,
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
 	for _, p := range m.Properties {
-		if p.Name != propCause && !describesOrigin(p) && (p.Name != propExpiration || m.Expiration == 0) {
+		replaced := p.Name == propCause || p.Name == propExpiration && m.Expiration != 0
+		if !replaced && !describesOrigin(p) {
 			c.Properties = append(c.Properties, p)
 		}
 	}
@@ -547,16 +592,20 @@ func (ms *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, 
 func (b *dlqMove) forward() {
 	g := &b.to
 	rt := g.route
-	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ledger.Expired || b.reason == ledger.QueueFull) {
+	if g.route = nil; rt == nil {
+		return
+	}
+	if isDeadLetter(b.msg) && (b.reason == ledger.Expired || b.reason == ledger.QueueFull) {
 		return // a dead letter that expired or overflowed again is not forwarded: such a cycle needs no consumer, and each round would multiply the copies
 	}
 	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.targets, func(l target) bool { return l.box == b.box }) {
 		return // the route leads back to the source mailbox, so the other targets already received their copies
 	}
+	passes := func(c condition) bool { return c == nil || c(b.letter, nil) }
 	var boxes, mirrors []*mailbox
 	for _, l := range rt.targets {
-		if l.box.id != 0 && l.box != b.box && (l.condition == nil || l.condition(b.letter, nil)) {
-			if boxes = append(boxes, l.box); l.own != nil && !l.own(b.letter, nil) {
+		if l.box.id != 0 && l.box != b.box && passes(l.condition) {
+			if boxes = append(boxes, l.box); !passes(l.own) {
 				mirrors = append(mirrors, l.box)
 			}
 		}
@@ -570,7 +619,7 @@ func (b *dlqMove) forward() {
 		g.boxes, g.mirrors, g.topic = boxes, mirrors, nil
 	}
 	for _, s := range rt.topics {
-		if s.topic != g.topic && (s.condition == nil || s.condition(b.letter, nil)) {
+		if s.topic != g.topic && passes(s.condition) {
 			if g.forwarded = append(g.forwarded, s.topic); s.mirrored {
 				g.mirrorTopics = append(g.mirrorTopics, s.topic)
 			}
@@ -597,12 +646,14 @@ func (g *dlqTarget) topics() []*topic {
 // hasSubscriber reports whether a connected subscriber selects the dead letter. A bridge does not count, because it may skip the letter.
 func (b *dlqMove) hasSubscriber() bool {
 	connected := func(box *mailbox) bool {
-		return box.durable != nil && box.stats.consumers.Load() > 0 && !box.ofBridge() && !box.hides(b.letter)
+		ofClient := box.durable != nil && !box.ofBridge()
+		return ofClient && box.stats.consumers.Load() > 0 && !box.hides(b.letter)
 	}
-	return slices.ContainsFunc(b.to.recipients(), connected) || slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
-		return !slices.Contains(b.to.mirrorTopics, t) &&
-			slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) })
-	})
+	listens := func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) }
+	hasListener := func(t *topic) bool {
+		return !slices.Contains(b.to.mirrorTopics, t) && slices.ContainsFunc(t.listeners(), listens)
+	}
+	return slices.ContainsFunc(b.to.recipients(), connected) || slices.ContainsFunc(b.to.topics(), hasListener)
 }
 
 const (
@@ -628,7 +679,7 @@ type heldMessages struct {
 func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 	if !e.Volatile {
 		e.Value = nil // the message can be read again from the store
-	} else if m, ok := e.Value.(*message.Message); ok && s.master.cfg.Spill != nil && box.machine != nil && e.State() == queue.Held && !e.Bare {
+	} else if m, ok := e.Value.(*message.Message); ok && s.canOffloadHeld(box, e) {
 		s.offload(box, e, m) // no limit counts a message that has come from the spill
 	}
 	e.Redelivered, e.Inherited = true, false
@@ -647,6 +698,14 @@ func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 	if s.master.host.ShouldLog("held " + box.name) {
 		s.master.cfg.Logger.Warn(warning, "destination", box.dest.String())
 	}
+}
+
+// canOffloadHeld reports whether the body of a held non-persistent message can move to the spill.
+func (s *shard) canOffloadHeld(box *mailbox, e *queue.Entry) bool {
+	if s.master.cfg.Spill == nil || box.machine == nil {
+		return false
+	}
+	return e.State() == queue.Held && !e.Bare
 }
 
 // pauseOverflow stops OverflowDropOldest for holdTime, because the dead letter queue has refused a message. The held

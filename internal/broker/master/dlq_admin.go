@@ -104,7 +104,7 @@ func (b *Broker) DeadLetterGroups(ctx context.Context, name string, q GroupQuery
 			}
 			groups[digest].add(seen.Message)
 		}
-		if scan.Next == "" || q.First && len(groups) > 0 || len(groups) >= maxGroupsPerScan || !q.First && time.Since(began) >= countTime {
+		if scan.Next == "" || q.endsSection(len(groups), began) {
 			break
 		}
 	}
@@ -115,6 +115,14 @@ func (b *Broker) DeadLetterGroups(ctx context.Context, name string, q GroupQuery
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.ID, b.ID))
 	})
 	return scan, nil
+}
+
+// endsSection reports whether a scan that has found the given number of groups must return.
+func (q *GroupQuery) endsSection(groups int, began time.Time) bool {
+	if q.First {
+		return groups > 0
+	}
+	return groups >= maxGroupsPerScan || time.Since(began) >= countTime
 }
 
 func (q *GroupQuery) parse(op string) (by Grouping, only groupDigest, err error) {
@@ -256,7 +264,7 @@ func causePattern(cause string) string {
 	for at := 0; at < len(cause); {
 		end, digit := at, false
 		for ; end < len(cause) && isWordByte(cause[end]); end++ {
-			digit = digit || '0' <= cause[end] && cause[end] <= '9'
+			digit = digit || isASCIIDigit(cause[end])
 		}
 		switch {
 		case end == at:
@@ -274,8 +282,12 @@ func causePattern(cause string) string {
 
 // isWordByte includes the hyphen, so that a UUID is one word.
 func isWordByte(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-'
+	lower, upper := 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z'
+	letter := lower || upper
+	return letter || isASCIIDigit(c) || c == '-'
 }
+
+func isASCIIDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 // canRetry reports whether a dead letter may be sent to its original queue or topic. A topic needs
 // a durable subscription that would store it. The dead letter of a durable subscription returns
@@ -298,7 +310,8 @@ func (ms *master) isTarget(d message.Destination) bool {
 	diverted := slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool { // not only a part of a wildcard
 		return c.ForwardOnly && c.Covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
 	})
-	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }))
+	keeps := func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }
+	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, keeps))
 }
 
 // hasFailed is isDeadLetter for an operator's retry. ActiveMQ records no cause after a STOMP NACK.
@@ -348,7 +361,7 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c := *m
 	c.Properties = nil
 	for _, p := range m.Properties {
-		if p.Name != propCause && p.Name != propExpiration && p.Name != propMode && !describesOrigin(p) {
+		if !describesFailure(p) && !describesOrigin(p) {
 			c.Properties = append(c.Properties, p)
 		}
 	}
@@ -376,7 +389,10 @@ func onlyTopics(d message.Destination) bool {
 // isOriginOf reports whether a dead letter may return to the durable subscription. Any sender can name a subscription,
 // but needs the permission for each part of the original destination and of propTopic.
 func (b *mailbox) isOriginOf(letter *message.Message) bool {
-	return onlyTopics(letter.Original) && b.subscribesToAny(letter.Original) || originalTopic(letter) == b.dest && onlyTopics(b.dest)
+	if onlyTopics(letter.Original) && b.subscribesToAny(letter.Original) {
+		return true
+	}
+	return originalTopic(letter) == b.dest && onlyTopics(b.dest)
 }
 
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
@@ -395,8 +411,14 @@ func (ms *master) subscriptionNamed(m *message.Message) *mailbox {
 	if b == nil {
 		b = reg.bridgeSuccessor(subscriberOf(name), m)
 	}
-	if b != nil && b.isOriginOf(m) && !exceedsTTL(pathOf(m), b.namedTTL()) && !slices.Contains(reg.backfilling, b) && b.admitRetry() {
-		return b
+	if b == nil || !b.isOriginOf(m) || exceedsTTL(pathOf(m), b.namedTTL()) {
+		return nil
 	}
-	return nil
+	if slices.Contains(reg.backfilling, b) {
+		return nil
+	}
+	if !b.admitRetry() {
+		return nil
+	}
+	return b
 }

@@ -25,6 +25,12 @@ const (
 	maxDyingBytes      = 8 << 20   // the same for the bytes of its non-persistent dead letters
 )
 
+// moveBatchFull reports whether a batch can take no further move. bodies is the sum of the sizes that
+// dlqMove.log has returned.
+func moveBatchFull(batch *store.Batch, moves, bodies int) bool {
+	return moves >= moveBatchMessages || batch.Size() >= moveBatchBytes || bodies >= moveBatchBodyBytes
+}
+
 // A dlqTarget is the destination of a dead letter: a queue, or the durable and non-durable
 // subscriptions of a topic.
 type dlqTarget struct {
@@ -143,7 +149,7 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 			if b.bin != 0 { // only now, because a message that the bin refuses fails again
 				b.publish() // the topic may keep it for retroactive subscriptions
 				b.letter, b.to = nil, dlqTarget{}
-			} else if s.master.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber() {
+			} else if b.needsBin() {
 				s.moveToBin(b)
 				return
 			}
@@ -153,7 +159,7 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 		if onlyBridges(own) { // a dead letter has a new identity, so its way can begin here
 			b.letter = b.letter.Without(message.BrokerPath)
 		}
-		if b.bin == 0 && s.master.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber() {
+		if b.bin == 0 && b.needsBin() {
 			s.moveToBin(b)
 			return
 		}
@@ -205,6 +211,11 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 	s.finishMove(&b)
 }
 
+// needsBin reports whether the bin must keep the original of a dead letter that no target is sure to keep.
+func (b *dlqMove) needsBin() bool {
+	return b.box.shard.master.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber()
+}
+
 // noTarget is the cause for a message that stays in its mailbox because it has no stored target.
 const noTarget = "no queue or durable subscription would store the message"
 
@@ -232,7 +243,8 @@ func (b *dlqMove) overflowReturns() bool {
 	var passed []message.Destination
 	for d := b.letter.Destination; d != b.box.dest; {
 		p := ms.policy(d)
-		if p.Overflow != policy.OverflowDropOldest || p.DeadLetter.Kind == policy.DeadLetterIndividual || p.DestroysOverflow(d) || slices.Contains(passed, d) {
+		overflowsToShared := p.Overflow == policy.OverflowDropOldest && p.DeadLetter.Kind != policy.DeadLetterIndividual && !p.DestroysOverflow(d)
+		if !overflowsToShared || slices.Contains(passed, d) {
 			return false
 		}
 		passed, d = append(passed, d), ms.confined(sharedQueueOf(&p.DeadLetter))
@@ -312,7 +324,8 @@ func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 	}
 	leaves = x.log(batch)
 	b.last = batch.Len() - 1
-	if size := len(x.body) + b.entry.Missing; !b.entry.Volatile && (b.bin != 0 || len(x.targets) == 1) && size <= store.PartSize {
+	storeMoves := !b.entry.Volatile && (b.bin != 0 || len(x.targets) == 1)
+	if size := len(x.body) + b.entry.Missing; storeMoves && size <= store.PartSize {
 		moved = size
 	}
 	return moved + int(send.copyBytes()), leaves
@@ -333,7 +346,7 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 	var exposed exposure
 	n := 0
 	more = true
-	for moved := 0; n < len(g.waiting) && n < moveBatchMessages && batch.Size() < moveBatchBytes && moved < moveBatchBodyBytes; n++ {
+	for moved := 0; n < len(g.waiting) && !moveBatchFull(&batch, n, moved); n++ {
 		b := g.waiting[n]
 		b.entered = nil
 		later := func(fn func()) { s.inbox.post(event{kind: evFunc, box: b.box, call: fn}) }
@@ -415,7 +428,8 @@ func (s *shard) keepInMailbox(b *dlqMove, cause string) {
 
 // needsRetry reports whether a move or the creation of a dead letter queue must be retried.
 func (g *dlqMoves) needsRetry() bool {
-	return len(g.refused) > 0 || g.failed > 0 || len(g.waiting) > 0 && g.inFlight == 0
+	stalled := len(g.waiting) > 0 && g.inFlight == 0
+	return stalled || len(g.refused) > 0 || g.failed > 0
 }
 
 // retry proposes the refused moves again, and retries the failed creations.

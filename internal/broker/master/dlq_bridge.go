@@ -26,7 +26,7 @@ func (d *registry) bridgeSuccessor(old subscriber, letter *message.Message) *mai
 		is := bridgeMark.FindStringSubmatch(b.durable.Name)
 		switch {
 		case is == nil, b.removed.Load(), b.durable.Selector != "":
-		case was != nil && was[1] != "" && was[1] != is[1] && (was[2] == "" || was[2] != is[2]): // another cluster with the same name
+		case namesOtherCluster(was, is):
 		case slices.ContainsFunc(topics, func(t string) bool { return !wildcard.Includes(b.durable.Topic, t) }):
 		case found != nil && bridgeMark.FindStringSubmatch(found.durable.Name)[1] != is[1]:
 			return nil // the cluster is ambiguous
@@ -35,6 +35,17 @@ func (d *registry) bridgeSuccessor(old subscriber, letter *message.Message) *mai
 		}
 	}
 	return found
+}
+
+// namesOtherCluster reports whether two matches of bridgeMark belong to different clusters with the same
+// broker name. was is nil for a name without a mark.
+func namesOtherCluster(was, is []string) bool {
+	const cluster, addresses = 1, 2
+	if was == nil || was[cluster] == "" {
+		return false
+	}
+	sameAddresses := was[addresses] != "" && was[addresses] == is[addresses]
+	return was[cluster] != is[cluster] && !sameAddresses
 }
 
 // isOrphan reports whether a bridge has forwarded a message and also dead-lettered it.

@@ -166,7 +166,7 @@ func (b *mailbox) maxWaiting(p *policy.Policy) (limit int) {
 // polled returns the pending messages that stand for the prefetch of a topic's polling subscriber, or 0. ActiveMQ's
 // REST interface holds them in a consumer, where no policy for slow subscribers counts them.
 func (b *mailbox) polled() int {
-	if sources := b.sources.Load(); b.isTopicSubscriber() && sources != nil && len(*sources) > 0 && (*sources)[0].sub.conn.Info().Polls {
+	if sources := b.allSources(); b.isTopicSubscriber() && len(sources) > 0 && sources[0].sub.conn.Info().Polls {
 		return b.policy().TopicPrefetch
 	}
 	return 0

@@ -7,15 +7,23 @@ package master
 func (b *mailbox) undeliveredVolatile() int64 {
 	n := b.stats.volatile.Load()
 	for _, l := range b.allSources() {
-		c := l.sub.conn
-		if written := c.room == nil || l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed()); written && !c.Info().Polls {
+		if l.hasWrittenAll() && !l.sub.conn.Info().Polls {
 			n -= l.unsettled()
 		}
 	}
 	return n
 }
 
-// unsettled is Subscription.unsettled for one mailbox.
+// hasWrittenAll reports whether no delivery of the subscription still waits to be written to its connection.
+func (l *source) hasWrittenAll() bool {
+	c := l.sub.conn
+	if c.room == nil {
+		return true
+	}
+	return l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed())
+}
+
+// unsettled is subscription.unsettled for one mailbox.
 func (l *source) unsettled() (n int64) {
 	s := l.sub
 	s.Mu.Lock()
@@ -51,7 +59,10 @@ func (b *mailbox) markBacklog() backlogMark {
 // hasPassed reports whether consumers have taken the marked messages. The count alone does not show that, because selectors,
 // priorities and delays let later messages overtake them.
 func (b *mailbox) hasPassed(mark backlogMark) bool {
+	if b.stats.dequeued.Load() < mark.dequeued {
+		return false
+	}
 	var waits bool
-	return b.stats.dequeued.Load() >= mark.dequeued &&
-		b.shard.runAndWait(b.shard.master.ctx, func() { waits = b.machine != nil && b.machine.VolatileWaits(mark.last) }) == nil && !waits
+	err := b.shard.runAndWait(b.shard.master.ctx, func() { waits = b.machine != nil && b.machine.VolatileWaits(mark.last) })
+	return err == nil && !waits
 }

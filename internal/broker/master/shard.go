@@ -137,12 +137,15 @@ func (s *shard) run() {
 		}
 		s.dispatch()
 		s.alarms.arm(s.now())
-		if !armed && (s.paused || len(s.failed) > 0 || s.moves.needsRetry()) {
+		if !armed && s.needsRetry() {
 			armed = true
 			retry.Reset(s.retryDelay())
 		}
 	}
 }
+
+// needsRetry reports whether a lease check, a read or a move must be repeated.
+func (s *shard) needsRetry() bool { return s.paused || len(s.failed) > 0 || s.moves.needsRetry() }
 
 // retryDelay returns the delay before the shard retries a lease check or a failed operation.
 func (s *shard) retryDelay() time.Duration {

@@ -123,7 +123,9 @@ func (l *loader) serve(q *request) {
 // full reports whether the page has reached a limit of its query.
 func (p *page) full() bool {
 	q := p.query
-	return len(p.entries) >= q.N || p.bytes >= q.Bytes || q.Look > 0 && p.scanned >= q.Look || p.late || q.Satisfied()
+	filled := len(p.entries) >= q.N || p.bytes >= q.Bytes
+	scannedEnough := q.Look > 0 && p.scanned >= q.Look || p.late
+	return filled || scannedEnough || q.Satisfied()
 }
 
 // matches reports whether the query selects e. A scan for many consumers may evaluate many selectors

@@ -74,11 +74,16 @@ func (s *shard) listUnscanned() {
 // spareMachines is the number of machines that a shard may open before it looks for idle ones.
 const spareMachines = 1024
 
+// hasRequests reports whether a browser, a pull or an operator's request depends on the machine of the mailbox.
+func (b *mailbox) hasRequests() bool {
+	return len(b.browsers) > 0 || len(b.pulls) > 0 || b.selections.Load() != 0
+}
+
 // releaseIdle releases the idle machines. It runs at each scan, and when the number of machines has
 // doubled, so that a wave of short connections does not leave a machine for each of them.
 func (s *shard) releaseIdle() {
 	for box := range s.boxes {
-		if box.machine.Idle() && !box.dirty && len(box.browsers) == 0 && len(box.pulls) == 0 && box.selections.Load() == 0 {
+		if box.machine.Idle() && !box.dirty && !box.hasRequests() {
 			box.countGroups(0)
 			box.machine = nil
 			box.released.Add(1)
@@ -141,7 +146,7 @@ func (s *shard) expire(box *mailbox, now int64) {
 // limits.
 func (b *mailbox) excess() (n, bytes int) {
 	p := b.policy()
-	if p.Overflow != policy.OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
+	if !p.DropsOldest() || b.isTopicSubscriber() {
 		return 0, 0
 	}
 	v := b.droppable(b.volume().over(p))
