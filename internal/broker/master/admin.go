@@ -230,7 +230,7 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 		if m.ID == "" {
 			m.ID = fmt.Sprintf("%s:1:1:%d", c.ID(), i+1)
 		} else {
-			m = ms.asCopy(m)
+			m = ms.identities.asCopy(m)
 		}
 		if refused := c.sendTo(outgoing{msg: m, kind: copiedSend}, nil, func(err error) { ended <- err }); refused == nil {
 			sent++
@@ -272,7 +272,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		forward := forwardTo(ms, op, box.dest, to)
 		err = ms.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			on, err := forward(ctx, m)
-			if err == nil && len(on.boxes) == 0 && !ms.reachesTopic(on.msg) {
+			if err == nil && len(on.boxes) == 0 && !ms.router.reachesTopic(on.msg) {
 				return nil, nil
 			}
 			if err == nil && on.expiresUnseen() {

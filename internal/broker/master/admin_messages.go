@@ -147,14 +147,14 @@ func (ms *master) park(op string, s *outgoing) error {
 // queues the path stays, or a static duplex bridge would return the message to a broker without a consumer.
 func forwardTo(ms *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
-		c := ms.readdressed(ms.asCopy(m), from, to)
+		c := ms.readdressed(ms.identities.asCopy(m), from, to)
 		if !local(c, nil) {
-			if withoutPath := c.Without(message.BrokerPath); ms.reachesTopic(withoutPath) {
+			if withoutPath := c.Without(message.BrokerPath); ms.router.reachesTopic(withoutPath) {
 				c = withoutPath
 			}
 		}
 		on := &outgoing{msg: c, kind: movedSend}
-		if err := ms.route(ctx, op, on, ms.scheduler.c); err != nil {
+		if err := ms.router.findTargets(ctx, op, on, ms.scheduler.c); err != nil {
 			return on, err
 		}
 		return on, ms.park(op, on)
@@ -190,7 +190,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if sub == nil && !unrouted && !ms.canRetry(m) {
 			return nil, nil
 		}
-		back := &outgoing{msg: withoutDeadLetterFields(ms.asCopy(m)), kind: retriedSend}
+		back := &outgoing{msg: withoutDeadLetterFields(ms.identities.asCopy(m)), kind: retriedSend}
 		if sub != nil {
 			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
 				back.msg = withReached(back.msg)
@@ -201,7 +201,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			return back, cmp.Or(checkVerified(op, m, true), ms.checkNotEnding(ctx, op, sub.durable, sub))
 		}
 		if !unrouted && !m.Original.Kind.IsTopic() && ms.isTarget(m.Original) {
-			rt, err := ms.plannedRoute(m.Original)
+			rt, err := ms.router.plannedRoute(m.Original)
 			if err := checkVerified(op, m, err != nil || len(rt.legs) > 1); err != nil {
 				return nil, err
 			}
@@ -222,7 +222,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if back.retain = unrouted && ms.retains(back.msg); back.retain {
 			back.msg = back.msg.Without(broker.PropRetain)
 		}
-		if err := ms.route(ctx, op, back, ms.scheduler.c); err != nil {
+		if err := ms.router.findTargets(ctx, op, back, ms.scheduler.c); err != nil {
 			return nil, err
 		}
 		if back.retain && ReviewOf(ctx).DryRun { // its route has no topics

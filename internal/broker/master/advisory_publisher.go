@@ -110,7 +110,7 @@ func (a *advisor) handle(e *Event) {
 		a.passBarrier(e)
 		return
 	}
-	if e.virtual != nil && a.master.recreated(e) {
+	if e.virtual != nil && a.master.advisor.recreated(e) {
 		return
 	}
 	if e.replays || e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 && !e.update && !e.Consumer.replaysLater {
@@ -124,7 +124,7 @@ func (a *advisor) handle(e *Event) {
 	}
 	to := advisoryTopic(e)
 	if e.Message != nil {
-		e.Message = a.master.asDelivered(e.Destination, e.Message)
+		e.Message = a.master.router.asDelivered(e.Destination, e.Message)
 	}
 	if !a.forward(e, to) && !essential(e) {
 		return
@@ -321,7 +321,7 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 		}
 	}
 	if of.has(virtualSubject) {
-		for _, e := range a.master.virtualConsumers() {
+		for _, e := range a.master.advisor.virtualConsumers() {
 			emit(e)
 		}
 	}

@@ -37,7 +37,7 @@ func (c *localConn) mayRoute(d message.Destination, m *message.Message) error {
 	if !c.authEnabled() {
 		return nil
 	}
-	rt, err := c.master.plannedRoute(d)
+	rt, err := c.master.router.plannedRoute(d)
 	forced := m
 	if m != nil && !m.Persistent && slices.ContainsFunc(rt.legs, func(l leg) bool { return rt.rules.forcesPersistent(l.to) }) {
 		persistent := *m

@@ -243,7 +243,7 @@ func (r *binRestore) moveOf(st *store.Stored, m *message.Message) *dlqMove {
 		e.Count = max(e.Count, 1) // a consumer may have seen the message or a copy, or its count is still on its way
 	}
 	move := &dlqMove{box: r.box, fromBin: true, entry: e, msg: m, reason: r.reason, bulk: &r.bulkOp, to: dlqTarget{boxes: []*mailbox{r.target}}}
-	move.letter, move.header = r.master.storedAsCopy(m, st.Header, r.target)
+	move.letter, move.header = r.master.identities.storedAsCopy(m, st.Header, r.target)
 	return move
 }
 

@@ -126,6 +126,6 @@ func (b *mailbox) recreatedBy(m *message.Message) bool {
 	if b.dest.Kind != message.Queue {
 		return false
 	}
-	rt, err := b.shard.master.plannedRoute(m.Destination)
+	rt, err := b.shard.master.router.plannedRoute(m.Destination)
 	return err != nil || m.Destination == b.dest || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == b.dest })
 }

@@ -56,7 +56,7 @@ func (c *localConn) createAll(op string, d message.Destination) error {
 		if one.Kind.IsTemp() || wildcard.IsPattern(one.Name) || broker.IsAdvisory(one) || c.master.host.ManagesJobs(one) || c.master.host.AnswersStatistics(one) {
 			continue
 		}
-		if _, err := c.master.buildRoute(c.Ctx, op, one, c, func(l leg) bool { return l.to == one }); err != nil {
+		if _, err := c.master.router.buildRoute(c.Ctx, op, one, c, func(l leg) bool { return l.to == one }); err != nil {
 			return err
 		}
 	}
@@ -642,7 +642,7 @@ func (c *localConn) refreshRoute(op string, s *outgoing) error {
 		if s.use(c.master) && (attempt > 0 || len(s.topics) == 0 || !s.epoch.ended()) {
 			return nil
 		}
-		if err := c.master.route(c.Ctx, op, s, c); err != nil {
+		if err := c.master.router.findTargets(c.Ctx, op, s, c); err != nil {
 			return err
 		}
 	}

@@ -401,7 +401,7 @@ func (ms *master) createdQueue(d message.Destination, id store.QueueID, taken ch
 	reg.addQueue(b)
 	reg.mu.Unlock()
 	ms.observe(Event{Kind: DestinationAdded, Destination: d})
-	ms.listMirrors(d)
+	ms.router.listMirrors(d)
 	ms.warnIfUnconverted(b) // a restore or retry can bring an old name back
 	return b
 }

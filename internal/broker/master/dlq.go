@@ -160,13 +160,13 @@ func (b *dlqMove) passOnStartExcess() {
 
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove) {
-	letter := deadLetter(s.master.asCopy(b.msg), b.box, b.fate, b.cause, s.master.now())
+	letter := deadLetter(s.master.identities.asCopy(b.msg), b.box, b.fate, b.cause, s.master.now())
 	if retryable(b.msg) && s.master.keepsOriginIn(b.box.dest, b.box.dest, b.msg) {
 		keepOrigin(letter, b.msg)
 	} else if b.box.durable != nil && !b.box.isOriginOf(letter) { // the rule that led to the subscription is gone
 		letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: b.box.dest.Name})
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
-		seen := s.master.asDelivered(b.box.dest, b.msg)
+		seen := s.master.router.asDelivered(b.box.dest, b.msg)
 		from := seen.Original
 		if seen.Destination.Kind == message.Topic && session.IsQueue(b.box.dest.Name) { // see VirtualTopic.Original
 			from = seen.Destination
@@ -196,7 +196,7 @@ func (ms *master) keepsOriginIn(d, from message.Destination, m *message.Message)
 
 // onlyCopy reports whether the rules store m nowhere but in the queue d.
 func (ms *master) onlyCopy(d message.Destination, m *message.Message) bool {
-	rt, err := ms.plannedRoute(m.Destination)
+	rt, err := ms.router.plannedRoute(m.Destination)
 	if err != nil || d.Kind != message.Queue {
 		return false
 	}
@@ -370,7 +370,7 @@ func (b *mailbox) recipientsOf(e *queue.Entry, m *message.Message, fate letterFa
 // unroutableLetter returns the dead letter of a scheduled message that cannot reach its
 // destination. It returns nil if the policies of all its parts discard such a message.
 func (ms *master) unroutableLetter(m *message.Message, cause error) *message.Message {
-	rt, err := ms.plannedRoute(m.Destination)
+	rt, err := ms.router.plannedRoute(m.Destination)
 	persistent := m.Persistent || err == nil && rt.persistent
 	var p *policy.DeadLetter
 	parts, _ := m.Destination.Split() // the send has checked the list
@@ -414,7 +414,7 @@ func sharedQueueOf(p *policy.DeadLetter) message.Destination {
 // the destinations exist, a new one therefore needs a source that bounds their number; see deadLetterCreator. Other letters
 // share one queue. It has the strategy's affixes, because the shared dead letter queue can have other readers and limits.
 func (ms *master) deadLetterDestination(p *policy.DeadLetter, b *mailbox, from message.Destination) message.Destination {
-	to, reg := ms.confined(b.deadLetterDestination(p, from.Name)), &ms.registry
+	to, reg := ms.rules().confined(b.deadLetterDestination(p, from.Name)), &ms.registry
 	individual := to.Kind == message.Queue && to != sharedQueueOf(p)
 	if !individual || !reg.resources.halfOfDestinations() || reg.has(to) {
 		return to
@@ -581,7 +581,7 @@ func (ms *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, 
 	if !rules.routesDeadLetters(d) {
 		return g, nil
 	}
-	if g.route, err = ms.routeFor(ms.ctx, createDLQOp, d, letter, nil); err != nil && ms.host.ShouldLog("forward "+d.Name) {
+	if g.route, err = ms.router.routeFor(ms.ctx, createDLQOp, d, letter, nil); err != nil && ms.host.ShouldLog("forward "+d.Name) {
 		ms.logFailure(err, "Cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
 	}
 	return g, nil

@@ -306,7 +306,7 @@ func (ms *master) canRetry(m *message.Message) bool {
 // isTarget reports whether d holds messages itself, unlike a list or a queue that only forwards.
 // A stored dead letter can name those as its origin, if it was a scheduled message that could not be routed.
 func (ms *master) isTarget(d message.Destination) bool {
-	rt, err := ms.plannedRoute(d)
+	rt, err := ms.router.plannedRoute(d)
 	diverted := slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool { // not only a part of a wildcard
 		return c.ForwardOnly && c.Covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
 	})

@@ -187,7 +187,7 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 			s.keepInMailbox(&b, "the header is too long for the store")
 			return
 		}
-		if err := s.master.checkCopies("move", new(b.send()).copyBytes()); err != nil {
+		if err := s.master.usage.checkCopies("move", new(b.send()).copyBytes()); err != nil {
 			s.keepInMailbox(&b, err.Error())
 			return
 		}
@@ -247,7 +247,7 @@ func (b *dlqMove) overflowReturns() bool {
 		if !overflowsToShared || slices.Contains(passed, d) {
 			return false
 		}
-		passed, d = append(passed, d), ms.confined(sharedQueueOf(&p.DeadLetter))
+		passed, d = append(passed, d), ms.rules().confined(sharedQueueOf(&p.DeadLetter))
 	}
 	return true
 }

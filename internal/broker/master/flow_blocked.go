@@ -125,7 +125,7 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 	if b.logged {
 		u.master.cfg.Logger.Warn(b.stopMessage(why, dest.String()), "client", c.Info().ClientID, "remote", c.Info().Remote, "usage", why.describeUsage(u.master))
 	}
-	u.master.adviseBlocked(b)
+	u.master.advisor.adviseBlocked(b)
 	return b
 }
 

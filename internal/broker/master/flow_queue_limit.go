@@ -165,7 +165,7 @@ func (rv *reservation) need(boxes []*mailbox, noDrop bool, size func() int) {
 func (rv *reservation) needFor(s *outgoing) {
 	noDrop := s.kind.keepsOlder()
 	i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.bounded(noDrop) })
-	if i < 0 || s.boxes[i].shard.master.isDuplicate(s) {
+	if i < 0 || s.boxes[i].shard.master.duplicates.drops(s) {
 		return
 	}
 	rv.need(s.boxes[:s.stored], noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
@@ -274,7 +274,7 @@ func (rv reservation) releaseAfterArrival() {
 
 // countPrepared adds (sign 1) or subtracts (sign -1) the sends of a prepared XA branch. Its commit
 // cannot be refused, so the sends occupy their queues and the store from the prepare on.
-func (ms *master) countPrepared(touches []store.Touch, sign int64) {
+func (bs *branches) countPrepared(touches []store.Touch, sign int64) {
 	for _, t := range touches {
 		const targetBytes = 16
 		further := len(t.Targets) - 1
@@ -282,11 +282,11 @@ func (ms *master) countPrepared(touches []store.Touch, sign int64) {
 			further--
 		}
 		further = max(further, 0)
-		ms.branches.countMessage(&t, sign)
-		ms.branches.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
-		ms.branches.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
+		bs.countMessage(&t, sign)
+		bs.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
+		bs.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
 		for _, to := range t.Targets {
-			if box := ms.boxOf(to.Queue); box != nil {
+			if box := bs.master.boxOf(to.Queue); box != nil {
 				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})
 				box.gate.open()
 			}
@@ -419,16 +419,16 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 }
 
 // adviseBlocked emits the events that the policy requests for a blocked sender.
-func (ms *master) adviseBlocked(b *blockedSend) {
-	p := ms.policy(b.dest)
+func (a *advisor) adviseBlocked(b *blockedSend) {
+	p := a.master.policy(b.dest)
 	all, _ := b.dest.Split() // the reader of one topic's advisories must not learn the rest of a subscription's list
 	for _, d := range all {
 		if p.Advise.FastProducers {
-			ms.observe(Event{Kind: ProducerBlocked, Destination: d, Conn: b.c, Producer: b.c.producerTo(d)})
+			a.master.observe(Event{Kind: ProducerBlocked, Destination: d, Conn: b.c, Producer: b.c.producerTo(d)})
 		}
 		if p.Advise.WhenFull {
 			name, used := b.why.usage()
-			ms.observe(Event{Kind: LimitReached, Destination: d, Conn: b.c, Limit: name, Used: used})
+			a.master.observe(Event{Kind: LimitReached, Destination: d, Conn: b.c, Limit: name, Used: used})
 		}
 	}
 }
@@ -443,7 +443,7 @@ func (c *localConn) checkKeepable(op string, s *outgoing) error {
 	box := s.boxes[0]
 	ms, p := box.shard.master, box.policy()
 	measureStored(p, &e, s.msg)
-	if !oversized(p, &e) || s.producer.Forwarded || !local(s.msg, nil) || ms.isDuplicate(s) {
+	if !oversized(p, &e) || s.producer.Forwarded || !local(s.msg, nil) || ms.duplicates.drops(s) {
 		return nil
 	}
 	if !p.DeadLetter.Discards(e.Volatile, queue.Overflow) {

@@ -319,7 +319,7 @@ func (u *usage) spillLimit(allowed int64) *limit {
 // blocks reports whether a limit blocks a routed message in a request of size bytes. A duplicate needs
 // only disk space for its log entry.
 func (u *usage) blocks(s *outgoing, size int64) bool {
-	return u.fullFor(s, size) != nil && (u.store.disk.Load() < size || !u.master.isDuplicate(s))
+	return u.fullFor(s, size) != nil && (u.store.disk.Load() < size || !u.master.duplicates.drops(s))
 }
 
 func (u *usage) storeLimit() *limit {
@@ -459,17 +459,17 @@ func durableName(s *store.Subscription) string {
 
 // volatileHolders returns the number of non-persistent messages of each mailbox.
 func volatileHolders(ms *master) []holder {
-	return ms.holders(func(c *counters) holder { return holder{n: uint64(max(c.volatile.Load(), 0))} })
+	return ms.usage.holders(func(c *counters) holder { return holder{n: uint64(max(c.volatile.Load(), 0))} })
 }
 
 // spillHolders returns the spilled bytes of each mailbox.
 func spillHolders(ms *master) []holder {
-	return ms.holders(func(c *counters) holder { return holder{n: uint64(max(c.spilled.Load(), 0)), bytes: true} })
+	return ms.usage.holders(func(c *counters) holder { return holder{n: uint64(max(c.spilled.Load(), 0)), bytes: true} })
 }
 
 // holders applies measure to all mailboxes, including those of non-durable topic subscriptions, and
 // returns the non-zero results.
-func (ms *master) holders(measure func(*counters) holder) []holder {
+func (u *usage) holders(measure func(*counters) holder) []holder {
 	var all []holder
 	add := func(b *mailbox, name func() string) {
 		if h := measure(&b.stats); h.n > 0 {
@@ -477,14 +477,14 @@ func (ms *master) holders(measure func(*counters) holder) []holder {
 			all = append(all, h)
 		}
 	}
-	for _, b := range ms.registry.boxes() {
+	for _, b := range u.master.registry.boxes() {
 		if b.durable != nil {
 			add(b, func() string { return durableName(b.durable) })
 		} else {
 			add(b, b.dest.String)
 		}
 	}
-	for _, c := range ms.connections() {
+	for _, c := range u.master.connections() {
 		for _, s := range c.subscriptions() {
 			for _, l := range s.currentSources() {
 				if l.box.isTopicSubscriber() {
@@ -541,7 +541,7 @@ func (u *usage) subscriptionLimit(s *outgoing) *limit {
 	}
 	targets := s.boxes[:s.stored]
 	if s.scheduled != nil { // the last firing of a job ignores this limit
-		targets = u.master.plannedSubscriptions(s.msg)
+		targets = u.master.router.plannedSubscriptions(s.msg)
 	}
 	for _, box := range targets {
 		if !box.outlivesSubscriber() {
@@ -558,8 +558,8 @@ func (u *usage) subscriptionLimit(s *outgoing) *limit {
 }
 
 // plannedSubscriptions returns the durable subscriptions and consumer queues that would store m now. It does not block.
-func (ms *master) plannedSubscriptions(m *message.Message) (all []*mailbox) {
-	rt, err := ms.plannedRoute(m.Destination)
+func (r *router) plannedSubscriptions(m *message.Message) (all []*mailbox) {
+	rt, err := r.plannedRoute(m.Destination)
 	if err != nil || !m.Persistent && !rt.persistent {
 		return nil
 	}
@@ -569,7 +569,7 @@ func (ms *master) plannedSubscriptions(m *message.Message) (all []*mailbox) {
 		case l.box != nil:
 			all = append(all, l.box)
 		case l.to.Kind == message.Topic:
-			all = append(all, ms.registry.durablesOf(l.to.Name)...)
+			all = append(all, r.master.registry.durablesOf(l.to.Name)...)
 		}
 	}
 	return slices.DeleteFunc(all, func(b *mailbox) bool { return !b.accepts(m, nil) })
@@ -596,14 +596,15 @@ func (u *usage) checkOffline() {
 	if used, limit := u.volatileLimit(); used > 0 && percent(used, limit) >= discardFrom && u.discarding.CompareAndSwap(false, true) {
 		u.master.wg.Go(func() {
 			defer u.discarding.Store(false)
-			u.master.discardOffline(limit / 100 * discardDownTo)
+			u.master.usage.discardOffline(limit / 100 * discardDownTo)
 		})
 	}
 }
 
 // discardOffline halves the largest non-persistent backlogs of offline subscriptions, until all of them
 // together have at most keep bytes. It discards the oldest messages.
-func (ms *master) discardOffline(keep int64) {
+func (u *usage) discardOffline(keep int64) {
+	ms := u.master
 	var all []relaywire.Pair[*mailbox, int64]
 	excess := -keep
 	for _, box := range ms.registry.boxes() {

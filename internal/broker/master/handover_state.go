@@ -77,10 +77,10 @@ func (ms *master) exportState(ctx context.Context, wills []*handover.Will) (Hand
 		}
 	}
 	var keys []keyPart
-	for _, part := range ms.forwarded.export() {
+	for _, part := range ms.duplicates.forwarded.export() {
 		keys = append(keys, keyPart{forwarded: part})
 	}
-	for _, part := range ms.clientKeys.export() {
+	for _, part := range ms.duplicates.clients.export() {
 		keys = append(keys, keyPart{client: part})
 	}
 	if len(x.record.Queues)+len(x.record.Clients)+len(wills)+len(keys) == 0 {
@@ -419,8 +419,8 @@ func (ms *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 		if err != nil {
 			return nil, err
 		}
-		ms.forwarded.restore(m.CorrelationID)
-		ms.clientKeys.restore(m.Type)
+		ms.duplicates.forwarded.restore(m.CorrelationID)
+		ms.duplicates.clients.restore(m.Type)
 		encoded = append(encoded, body...)
 	}
 	return handover.Decode(encoded)

@@ -21,7 +21,7 @@ func (b *Broker) CheckEmpty() error {
 			return fmt.Errorf("the master has the connection %s", c.ID())
 		}
 	}
-	if n := ms.openTxBytes.Load(); n != 0 {
+	if n := ms.openTxs.bytes.Load(); n != 0 {
 		return fmt.Errorf("the open transactions have %d bytes", n)
 	}
 	return nil

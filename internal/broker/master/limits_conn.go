@@ -299,7 +299,7 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 			continue
 		}
 		// The scheduler handles other errors when the message is due.
-		if _, err := c.master.routeFor(ctx, "send", d, m, c); broker.KindOf(err) == broker.KindResourceLimit || broker.KindOf(err) == broker.KindInUse || broker.EndsConnection(err) {
+		if _, err := c.master.router.routeFor(ctx, "send", d, m, c); broker.KindOf(err) == broker.KindResourceLimit || broker.KindOf(err) == broker.KindInUse || broker.EndsConnection(err) {
 			return err
 		}
 	}

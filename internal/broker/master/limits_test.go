@@ -59,14 +59,14 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := r.b.current().openTxBytes.Load(); n != 0 {
+	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
 		t.Fatalf("%d bytes are left", n)
 	}
 	if err := send(); err != nil {
 		t.Fatal(err)
 	}
 	transactionOf(open[len(open)-1]).c.Close()
-	if n := r.b.current().openTxBytes.Load(); n != 0 {
+	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
 		t.Fatalf("%d bytes are still counted for a closed connection", n)
 	}
 }
@@ -74,8 +74,8 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 func TestLargeTransactionLeavesSpaceForSmallOnes(t *testing.T) {
 	const limit = 1 << 20
 	r := newRig(t, func(c *Config) { c.Limits.Transaction = limit })
-	all := int(r.b.current().openTxLimit())
-	r.b.current().openTxBytes.Store(int64(all))
+	all := int(r.b.current().openTxs.limit())
+	r.b.current().openTxs.bytes.Store(int64(all))
 	accepted := func(size int) (n int) {
 		for ; ; n++ {
 			c := r.connect("")
@@ -227,7 +227,7 @@ func TestTooManyAcksInATransaction(t *testing.T) {
 	wantKind(t, wait(t, func(done func(error)) { s.Ack(d[3], false, tx, done) }), broker.KindResourceLimit)
 	wantKind(t, wait(t, tx.Commit), broker.KindTxRolledBack)
 	ack(t, d[3], true)
-	if n := r.b.current().openTxBytes.Load(); n != 0 {
+	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }
@@ -268,7 +268,7 @@ func TestAcksInAFailedTransaction(t *testing.T) {
 		t.Errorf("%d of 20 acknowledgements were refused, and the limit is %d", refused, maximum)
 	}
 	wantKind(t, wait(t, tx.Commit), broker.KindTxRolledBack)
-	if n := r.b.current().openTxBytes.Load(); n != 0 {
+	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }

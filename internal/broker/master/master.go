@@ -31,23 +31,20 @@ type master struct {
 	wg          sync.WaitGroup
 	shards      []*shard
 	registry    registry
+	router      router
 	admission   admission
 	arrivals    arrivals
 	usage       usage
 	advisor     advisor
 	scheduler   scheduler
-	jobEndings  atomic.Pointer[[]jobEnding]
-	endingJobs  sync.Mutex              // held while prepareForMigratedJobs logs its record
-	lastJob     store.JobID             // when this term began
 	ruleSet     atomic.Pointer[ruleSet] // see rules
 	reloading   sync.Mutex              // held during Broker.Reload
 	uncreated   sync.Map                // the configured destinations whose creation failed, as keys; a reload retries them
 	reloaded    chan struct{}           // wakes the slowMonitor after a reload
-	jobReaders  chan struct{}           // see jobPage
-	openTxBytes atomic.Int64            // bytes of all open transactions
-	unlogged    atomic.Int64            // see maxUnlogged
-	branches    branches                // XA branches
-	importing   atomic.Bool             // see restoreWithNotes
+	openTxs     openTransactions
+	unlogged    atomic.Int64 // see maxUnlogged
+	branches    branches     // XA branches
+	importing   atomic.Bool  // see restoreWithNotes
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks
@@ -62,10 +59,7 @@ type master struct {
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	creating    sync.Mutex    // makes the checks of CreateDurable hold until its subscription exists
 	identities  identities
-	forwarded   forwardedKeys
-	published   publishedKeys
-	clientKeys  clientKeys
-	commonKeys  commonKeys
+	duplicates  duplicates
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
 	demoted     atomic.Bool   // PrepareStop was called, so nothing may wait for unreadable notes
@@ -85,7 +79,7 @@ type master struct {
 
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
-	ms := &master{broker: b, cfg: cfg, host: b.host, reloaded: make(chan struct{}, 1), jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
+	ms := &master{broker: b, cfg: cfg, host: b.host, reloaded: make(chan struct{}, 1), began: time.Now()}
 	rules, err := newRuleSet(ms, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations}, 1)
 	if err != nil {
 		return nil, err
@@ -102,14 +96,14 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	ms.conns.all, ms.conns.clients, ms.conns.ids = map[*localConn]struct{}{}, map[clientKey]*localConn{}, map[string]*localConn{}
 	ms.conns.closedStats = map[string]ProtocolStats{}
-	ms.branches.all = map[store.Xid]*branch{}
+	ms.router.master, ms.duplicates.master, ms.identities.master, ms.openTxs.master = ms, ms, ms, ms
+	ms.branches.init(ms)
 	ms.admission.limit = cfg.Limits.InFlight
 	ms.trace.init(ms)
 	ms.exitLog = ledger.NewLog(cfg.Logger)
 	ms.advisor.init(ms)
 	ms.usage.init(ms)
 	ms.scheduler.init(ms)
-	ms.lastJob = cfg.Store.LastJob()
 	for range cfg.Shards {
 		s := newShard(ms)
 		ms.shards = append(ms.shards, s)
@@ -120,7 +114,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.wills.init(ms)
 	ms.edgeGate.init(cfg.Gated)
 	ms.registry.load(ms)
-	ms.recoverBranches()
+	ms.branches.recoverAll()
 	for _, s := range ms.shards {
 		ms.wg.Go(s.run)
 		ms.wg.Go(s.loader.run)

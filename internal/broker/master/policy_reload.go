@@ -66,7 +66,7 @@ func (b *Broker) Reload(rules Rules) error {
 		return err
 	}
 	ms.startInactivityTimers(next)
-	demand := ms.virtualConsumersOf(old)
+	demand := ms.advisor.virtualConsumersOf(old)
 	next.declared = make(chan struct{})
 	if err := ms.install(next); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (b *Broker) Reload(rules Rules) error {
 		return !failed && slices.Contains(old.Destinations, d)
 	}))
 	close(next.declared)
-	ms.adviseVirtualChanges(append(demand, ms.virtualConsumersOf(old)...), ms.virtualConsumersOf(next))
+	ms.adviseVirtualChanges(append(demand, ms.advisor.virtualConsumersOf(old)...), ms.advisor.virtualConsumersOf(next))
 	boxes := ms.registry.boxes()
 	ms.reconfigureShards(boxes, old)
 	for _, t := range ms.registry.allTopics() {

@@ -80,7 +80,7 @@ func (c *localConn) checkSalvaged(s *outgoing) error {
 		return nil
 	}
 	resend := *s
-	if resend.producer.New = false; !c.master.clientKeys.has(&resend) {
+	if resend.producer.New = false; !c.master.duplicates.clients.has(&resend) {
 		return nil
 	}
 	err := &broker.Error{Kind: broker.KindUnknown, Op: "send", Err: errNumberUsed}

@@ -9,6 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/message/selector"
 )
 
+// The router applies the rules to destinations, and finds the targets of messages. The registry caches its routes,
+// because a change of the registry invalidates them.
+type router struct{ master *master }
+
 // A route lists the targets of the messages that are sent to one destination. It is cached until
 // the registry's generation changes.
 type route struct {
@@ -82,14 +86,14 @@ func selectorCondition(sel *selector.Selector) condition {
 	return func(m *message.Message, _ *localConn) bool { return selects(sel, m) }
 }
 
-// route sets the target mailboxes and topics of s. It creates missing queues, and may block to do
+// findTargets sets the target mailboxes and topics of s. It creates missing queues, and may block to do
 // so.
-func (ms *master) route(ctx context.Context, op string, s *outgoing, from *localConn) error {
+func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *localConn) error {
 	if s.msg = withoutReached(s.msg); s.only != nil {
 		return s.routeToOnly(op)
 	}
-	s.epoch = ms.registry.epoch.Load()
-	rt, err := ms.routeFor(ctx, op, s.msg.Destination, s.msg, from)
+	s.epoch = r.master.registry.epoch.Load()
+	rt, err := r.routeFor(ctx, op, s.msg.Destination, s.msg, from)
 	if err != nil {
 		return err
 	}
@@ -97,7 +101,7 @@ func (ms *master) route(ctx context.Context, op string, s *outgoing, from *local
 		m := *s.msg
 		m.Persistent, s.msg = true, &m
 		if len(rt.postponed) > 0 { // a filter may select the new delivery mode
-			return ms.route(ctx, op, s, from)
+			return r.findTargets(ctx, op, s, from)
 		}
 	}
 	if s.boxes = rt.plain; rt.plain == nil {
@@ -124,12 +128,12 @@ func (ms *master) route(ctx context.Context, op string, s *outgoing, from *local
 		s.order()
 	}
 	if s.msg.Persistent && s.hasUnstoredTargets() && !ReviewOf(ctx).DryRun {
-		if err := ms.exposeRecipients(ctx, op, s); err != nil {
+		if err := r.master.exposeRecipients(ctx, op, s); err != nil {
 			return err
 		}
 	}
 	if s.retain {
-		if err := s.addRetainedTarget(ctx, op, ms); err != nil {
+		if err := s.addRetainedTarget(ctx, op, r.master); err != nil {
 			return err
 		}
 	}
@@ -148,8 +152,8 @@ func (rt *route) recipients(m *message.Message, from *localConn) (boxes []*mailb
 }
 
 // reachesTopic reports whether the rules lead m to a topic that is no mirror.
-func (ms *master) reachesTopic(m *message.Message) bool {
-	rt, err := ms.plannedRoute(m.Destination)
+func (r *router) reachesTopic(m *message.Message) bool {
+	rt, err := r.plannedRoute(m.Destination)
 	return err == nil && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTopic() && !l.mirrored && l.takes(m) })
 }
 
@@ -218,12 +222,12 @@ func (rt *route) lacksTargetFor(m *message.Message, from *localConn) bool {
 }
 
 // routeFor returns a route of d that is complete for m, and rebuilds it if the cached route is not.
-func (ms *master) routeFor(ctx context.Context, op string, d message.Destination, m *message.Message, from *localConn) (*route, error) {
-	reg := &ms.registry
+func (r *router) routeFor(ctx context.Context, op string, d message.Destination, m *message.Message, from *localConn) (*route, error) {
+	reg := &r.master.registry
 	if rt := reg.cachedRoute(d); rt != nil && rt.built && !rt.lacksTargetFor(m, from) {
 		return rt, nil
 	}
-	rt, err := ms.buildRoute(ctx, op, d, from, func(l leg) bool { return l.neededBy(m, from) })
+	rt, err := r.buildRoute(ctx, op, d, from, func(l leg) bool { return l.neededBy(m, from) })
 	if err != nil || ReviewOf(ctx).DryRun {
 		return rt, err
 	}

@@ -15,16 +15,17 @@ import (
 
 // buildRoute plans the route of d and finds its targets. It creates the missing destinations of
 // the needed legs with the permissions and limits of the sender, and may block.
-func (ms *master) buildRoute(ctx context.Context, op string, d message.Destination, from *localConn, needed func(leg) bool) (*route, error) {
+func (r *router) buildRoute(ctx context.Context, op string, d message.Destination, from *localConn, needed func(leg) bool) (*route, error) {
+	ms := r.master
 	rules := ms.rules()
 	declaring := rules.declaring()
-	rt, virtual, err := ms.planRoute(op, d)
+	rt, virtual, err := r.planRoute(op, d)
 	if err != nil {
 		return nil, err
 	}
 	if len(virtual) > 0 && (declaring || ms.rules() != rules) { // the consumer queues that were found may not be those of rt.rules
 		rt.rules.awaitDeclared()
-		return ms.buildRoute(ctx, op, d, from, needed)
+		return r.buildRoute(ctx, op, d, from, needed)
 	}
 	for _, v := range virtual {
 		if v.SelectorAware {
@@ -33,7 +34,7 @@ func (ms *master) buildRoute(ctx context.Context, op string, d message.Destinati
 			}
 		}
 	}
-	b := router{master: ms, rt: rt, needed: needed, dryRun: ReviewOf(ctx).DryRun}
+	b := routeBuilder{master: ms, rt: rt, needed: needed, dryRun: ReviewOf(ctx).DryRun}
 	for _, l := range rt.legs {
 		if err := b.add(ctx, op, l, from); err != nil {
 			return nil, err
@@ -48,7 +49,7 @@ func (ms *master) buildRoute(ctx context.Context, op string, d message.Destinati
 // list creates a destination that only forwards, so that monitors find it, as in ActiveMQ. No
 // message needs it, so a missing permission or a limit does not fail the send. The broker's own
 // sends have neither check, and therefore create nothing.
-func (b *router) list(ctx context.Context, op string, l leg, from *localConn) {
+func (b *routeBuilder) list(ctx context.Context, op string, l leg, from *localConn) {
 	if b.dryRun || l.box != nil || !from.creator().limited || from.mayCreate(l.to) != nil || b.postpones(l) {
 		return
 	}
@@ -61,7 +62,7 @@ func (b *router) list(ctx context.Context, op string, l leg, from *localConn) {
 
 // postpones reports whether a missing destination is left to the first message that arrives there, as
 // in ActiveMQ.
-func (b *router) postpones(l leg) bool {
+func (b *routeBuilder) postpones(l leg) bool {
 	if l.box != nil || l.to.Kind.IsTemp() || b.needed == nil || b.needed(l) {
 		return false
 	}
@@ -73,11 +74,11 @@ func (b *router) postpones(l leg) bool {
 }
 
 // listMirrors creates the mirrors of a new queue, as ActiveMQ does. A send reports any failure.
-func (ms *master) listMirrors(queue message.Destination) {
-	rules := ms.rules()
+func (r *router) listMirrors(queue message.Destination) {
+	rules := r.master.rules()
 	for _, m := range rules.Virtual.Mirrors() {
 		if d := m.Topic(queue); !hasWildcard(queue.Name) && rules.applyTo(queue) && broker.CheckName("create", d) == nil {
-			_, _ = ms.topic("create", d)
+			_, _ = r.master.topic("create", d)
 		}
 	}
 }
@@ -95,8 +96,8 @@ func (c *localConn) mayFollow(rt *route, l leg) error {
 	return err
 }
 
-// A router finds the targets for the legs of one route. A target that several legs lead to gets one copy.
-type router struct {
+// A routeBuilder finds the targets for the legs of one route. A target that several legs lead to gets one copy.
+type routeBuilder struct {
 	master      *master
 	rt          *route
 	needed      func(leg) bool   // nil: all legs
@@ -105,7 +106,7 @@ type router struct {
 	topicIndex  map[*topic]int   // index of each topic in rt.topics
 }
 
-func (b *router) add(ctx context.Context, op string, l leg, from *localConn) error {
+func (b *routeBuilder) add(ctx context.Context, op string, l leg, from *localConn) error {
 	d := l.to
 	if b.master.host.ManagesJobs(d) { // a bridge could forward such a message, which would then be a scheduler request with the permissions of the bridge's user
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s accepts only direct requests, not messages to a list of names, replies or forwarded messages", d)
@@ -136,7 +137,7 @@ func (b *router) add(ctx context.Context, op string, l leg, from *localConn) err
 }
 
 // addTopic adds the non-durable subscribers and the durable subscriptions of a topic.
-func (b *router) addTopic(op string, l leg, by creator) error {
+func (b *routeBuilder) addTopic(op string, l leg, by creator) error {
 	if !b.dryRun {
 		t, err := b.master.topicFor(op, l.to, by)
 		if err != nil {
@@ -180,7 +181,7 @@ func (rs *ruleSet) declaring() bool {
 	return false
 }
 
-func (b *router) addTarget(t target) {
+func (b *routeBuilder) addTarget(t target) {
 	if i, exists := b.targetIndex[t.box]; exists {
 		l := &b.rt.targets[i]
 		l.condition, l.own = either(l.condition, t.condition), either(l.own, t.own)
@@ -193,7 +194,7 @@ func (b *router) addTarget(t target) {
 	b.rt.targets = append(b.rt.targets, t)
 }
 
-func (b *router) addTopicTarget(t topicTarget) {
+func (b *routeBuilder) addTopicTarget(t topicTarget) {
 	if i, exists := b.topicIndex[t.topic]; exists {
 		s := &b.rt.topics[i]
 		s.condition, s.mirrored = either(s.condition, t.condition), s.mirrored && t.mirrored
@@ -404,14 +405,14 @@ func (p *planner) copyToQueues(v *policy.VirtualTopic, topic leg) {
 	if v.Local {
 		topic.condition = both(topic.condition, local)
 	}
-	for _, box := range ms.consumerQueues(v, topic.to.Name) {
+	for _, box := range ms.router.consumerQueues(v, topic.to.Name) {
 		if p.listed[box.dest] {
 			continue // the queue gets every message directly
 		}
 		if message.IsReservedTopic(topic.to.Name) && session.IsQueue(box.dest.Name) && !strings.HasPrefix(session.TopicOf(box.dest.Name), "$") {
 			continue // [MQTT-4.7.2-1]; a queued message no longer shows reliably which topic has led to it
 		}
-		if ms.confines(topic.to.Name) && !v.Feeds(box.dest.Name) {
+		if p.rules.confines(topic.to.Name) && !v.Feeds(box.dest.Name) {
 			continue
 		}
 		if topic.mirrored && hasWildcard(box.dest.Name) && topic.served != "" && reaches(topic.served, box.dest.Name) {
@@ -441,9 +442,9 @@ func (p *planner) copyToQueues(v *policy.VirtualTopic, topic leg) {
 }
 
 // planRoute returns a route that has legs, but no targets yet.
-func (ms *master) planRoute(op string, d message.Destination) (*route, []*policy.VirtualTopic, error) {
+func (r *router) planRoute(op string, d message.Destination) (*route, []*policy.VirtualTopic, error) {
 	// The generation is read first, so that a change during the build invalidates the route.
-	rt := &route{generation: ms.registry.generation.Load(), rules: ms.rules()}
+	rt := &route{generation: r.master.registry.generation.Load(), rules: r.master.rules()}
 	p := planner{rules: rt.rules, op: op}
 	err := p.follow(leg{to: d})
 	rt.legs, rt.passed = p.legs, p.passed
@@ -465,13 +466,13 @@ func (ms *master) planRoute(op string, d message.Destination) (*route, []*policy
 }
 
 // plannedRoute returns a route of d whose legs are current. It does not block.
-func (ms *master) plannedRoute(d message.Destination) (*route, error) {
-	if rt := ms.registry.cachedRoute(d); rt != nil {
+func (r *router) plannedRoute(d message.Destination) (*route, error) {
+	if rt := r.master.registry.cachedRoute(d); rt != nil {
 		return rt, nil
 	}
-	rt, _, err := ms.planRoute("send", d)
+	rt, _, err := r.planRoute("send", d)
 	if err == nil {
-		ms.registry.cacheRoute(d, rt)
+		r.master.registry.cacheRoute(d, rt)
 	}
 	return rt, err
 }
@@ -483,20 +484,20 @@ func (l *leg) takes(m *message.Message) bool { return l.condition == nil || l.co
 
 // copyIn returns m with the original destination that its copy in d reports. As in ActiveMQ, that
 // is the destination that forwarded the copy last. A mirror leaves it unchanged.
-func (ms *master) copyIn(d message.Destination, m *message.Message) *message.Message {
-	m, _ = ms.addressed(d, m, false)
+func (r *router) copyIn(d message.Destination, m *message.Message) *message.Message {
+	m, _ = r.addressed(d, m, false)
 	return m
 }
 
 // addressed is copyIn. For a client, it also applies VirtualTopic.Original, and reports whether
 // the headers of the result are final.
-func (ms *master) addressed(d message.Destination, m *message.Message, client bool) (_ *message.Message, asSent bool) {
-	sent, v := m.Destination, &ms.rules().Virtual
+func (r *router) addressed(d message.Destination, m *message.Message, client bool) (_ *message.Message, asSent bool) {
+	sent, v := m.Destination, &r.master.rules().Virtual
 	if sent == d || len(v.Composites) == 0 && v.Mirror == nil && !sent.Composite() && m.Original.IsZero() &&
 		!slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return !t.Original }) {
 		return m, false
 	}
-	rt, err := ms.plannedRoute(sent)
+	rt, err := r.plannedRoute(sent)
 	if err != nil { // the rules have changed since the message was sent
 		return m, false
 	}
@@ -518,8 +519,8 @@ func (ms *master) addressed(d message.Destination, m *message.Message, client bo
 }
 
 // asDelivered returns m with the headers that an application sees in its copy in d.
-func (ms *master) asDelivered(d message.Destination, m *message.Message) *message.Message {
-	m, asSent := ms.addressed(d, withoutRecordedTopics(m), true)
+func (r *router) asDelivered(d message.Destination, m *message.Message) *message.Message {
+	m, asSent := r.addressed(d, withoutRecordedTopics(m), true)
 	if asSent || m.Destination == d {
 		return m
 	}

@@ -149,7 +149,7 @@ func (a *advisor) enqueueVirtual(e *Event) {
 	if e.Kind == ConsumerAdded { // a removal covers the demand under any earlier permissions
 		reader = e.Consumer.conn.Principal.Load()
 	}
-	for _, v := range a.master.virtualEvents(a.master.rules(), e, reader) {
+	for _, v := range a.master.advisor.virtualEvents(a.master.rules(), e, reader) {
 		a.waiting.Add(1)
 		a.inbox.post(v)
 	}
@@ -157,12 +157,12 @@ func (a *advisor) enqueueVirtual(e *Event) {
 
 // virtualDemand returns a ConsumerAdded event for each virtual destination that feeds the subscription, if p is its user.
 func (s *subscription) virtualDemand(rules *ruleSet, p *broker.Principal, count int) []Event {
-	return s.conn.master.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: count}, p)
+	return s.conn.master.advisor.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: count}, p)
 }
 
 // virtualEvents returns one event for each virtual destination that gains or loses a consumer through e. It takes no lock.
 // It omits the composite destinations whose target reader may not read. reader may be nil.
-func (ms *master) virtualEvents(rules *ruleSet, e *Event, reader *broker.Principal) (events []Event) {
+func (a *advisor) virtualEvents(rules *ruleSet, e *Event, reader *broker.Principal) (events []Event) {
 	var source virtualConsumer
 	var filter string
 	kind := e.Kind
@@ -176,7 +176,7 @@ func (ms *master) virtualEvents(rules *ruleSet, e *Event, reader *broker.Princip
 		filter = s.spec.Queues
 		if e.Kind == ConsumerAdded && s.spec.Group == "" && strings.HasPrefix(s.spec.DurableName, bridgePrefix) { // only the consumer has the whole path
 			stored := store.Subscription{Client: s.conn.Info().ClientID, Name: s.spec.DurableName}
-			events = ms.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: e.Destination, Durable: &stored}, nil)
+			events = a.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: e.Destination, Durable: &stored}, nil)
 			for _, o := range events {
 				o.virtual.via = source.via
 			}
@@ -184,9 +184,9 @@ func (ms *master) virtualEvents(rules *ruleSet, e *Event, reader *broker.Princip
 	case DestinationAdded, DestinationRemoved, SubscriptionRemoved:
 		switch s := e.Durable; {
 		case s != nil:
-			source = virtualConsumer{id: ms.cfg.Name + "-" + broker.KeyIn(s.Client, s.Name) + ":1:1", via: bridgeTarget(s)}
+			source = virtualConsumer{id: a.master.cfg.Name + "-" + broker.KeyIn(s.Client, s.Name) + ":1:1", via: bridgeTarget(s)}
 		case rules.Virtual.QueueDemand && e.Destination.Kind == message.Queue:
-			source = virtualConsumer{id: ms.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
+			source = virtualConsumer{id: a.master.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
 		default:
 			return nil
 		}
@@ -293,38 +293,38 @@ func (rs *ruleSet) directSources(of message.Destination, takes func(target messa
 // recreated reports whether e would withdraw the demand of a deleted queue although the queue has
 // since been created again. The events of the deletion and of the creation come from different
 // goroutines, so they can arrive in either order.
-func (ms *master) recreated(e *Event) bool {
+func (a *advisor) recreated(e *Event) bool {
 	if e.Kind != ConsumerRemoved || e.virtual.queue == "" {
 		return false
 	}
-	ms.registry.mu.RLock()
-	defer ms.registry.mu.RUnlock()
-	return ms.registry.queues[e.virtual.queue] != nil
+	a.master.registry.mu.RLock()
+	defer a.master.registry.mu.RUnlock()
+	return a.master.registry.queues[e.virtual.queue] != nil
 }
 
 // virtualConsumers returns a ConsumerAdded event for each current consumer of a virtual destination.
-func (ms *master) virtualConsumers() []Event { return ms.virtualConsumersOf(ms.rules()) }
+func (a *advisor) virtualConsumers() []Event { return a.virtualConsumersOf(a.master.rules()) }
 
 // virtualConsumersOf is virtualConsumers under the given rules.
-func (ms *master) virtualConsumersOf(rules *ruleSet) []Event {
+func (a *advisor) virtualConsumersOf(rules *ruleSet) []Event {
 	if !rules.Virtual.ConsumerDemand {
 		return nil
 	}
-	return ms.allVirtualConsumers(rules)
+	return a.allVirtualConsumers(rules)
 }
 
 // allVirtualConsumers is virtualConsumersOf, whether or not the broker announces them.
-func (ms *master) allVirtualConsumers(rules *ruleSet) (events []Event) {
+func (a *advisor) allVirtualConsumers(rules *ruleSet) (events []Event) {
 	connected := map[string]bool{}
-	for _, c := range ms.connections() {
+	for _, c := range a.master.connections() {
 		for _, s := range c.subscriptions() {
 			for _, e := range s.virtualDemand(rules, c.Principal.Load(), s.consumerCount()) {
 				events, connected[e.virtual.id] = append(events, e), true
 			}
 		}
 	}
-	for _, b := range ms.registry.boxes() {
-		for _, e := range ms.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest, Durable: b.durable}, nil) {
+	for _, b := range a.master.registry.boxes() {
+		for _, e := range a.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest, Durable: b.durable}, nil) {
 			if !connected[e.virtual.id] {
 				events = append(events, e)
 			}
@@ -349,7 +349,7 @@ func (a *virtualAudit) check() {
 	if i < 0 || a.warned {
 		return
 	}
-	if missing := a.master.allVirtualConsumers(rules); len(missing) > 0 {
+	if missing := a.master.advisor.allVirtualConsumers(rules); len(missing) > 0 {
 		lacking := "this <broker>"
 		if rules.Virtual.ConsumerDemand {
 			lacking = "the <networkConnector>"
@@ -361,7 +361,7 @@ func (a *virtualAudit) check() {
 }
 
 func (c *localConn) VirtualTopicDemand() (consumers []broker.Spec) {
-	for _, e := range c.master.virtualConsumers() {
+	for _, e := range c.master.advisor.virtualConsumers() {
 		if e.Destination.Kind == message.Topic && c.mayWatch(e.Destination) {
 			consumers = append(consumers, broker.Spec{ID: e.virtual.id, Destination: e.Destination, Via: e.virtual.via})
 		}

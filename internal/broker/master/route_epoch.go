@@ -89,7 +89,7 @@ func (ms *master) lateSubscriptions(m *message.Message, topics []topicTarget, ta
 
 // acceptsOnAnyLeg reports whether a subscription accepts m with the headers of one of its ways to a topic.
 func (ms *master) acceptsOnAnyLeg(box *mailbox, topic message.Destination, m *message.Message, from *localConn) bool {
-	rt, err := ms.plannedRoute(m.Destination)
+	rt, err := ms.router.plannedRoute(m.Destination)
 	accepts := func(l leg) bool { return l.to == topic && l.takes(m) && l.withHeaders(box.accepts)(m, from) }
 	return err == nil && slices.ContainsFunc(rt.toTopics, accepts)
 }

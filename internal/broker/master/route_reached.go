@@ -143,14 +143,14 @@ func (b *mailbox) importedTopics(m *message.Message, unrecorded bool) []string {
 
 // reachedTopics returns the topics that a message has reached, possibly with repetitions. For a stored message
 // without a record, the current rules decide.
-func (ms *master) reachedTopics(m *message.Message) (names []string) {
+func (r *router) reachedTopics(m *message.Message) (names []string) {
 	if reachedOnlyNamed(m) {
 		return namedTopics(m)
 	}
 	if m.Blank&message.ReachedKnown != 0 {
 		return message.ReachedTopics(textProperty(m, message.ReachedProperty))
 	}
-	if rt, err := ms.plannedRoute(m.Destination); err == nil {
+	if rt, err := r.plannedRoute(m.Destination); err == nil {
 		for _, l := range rt.toTopics {
 			if l.takes(m) {
 				names = append(names, l.to.Name)
@@ -162,7 +162,7 @@ func (ms *master) reachedTopics(m *message.Message) (names []string) {
 
 // topicsOf returns the topics through which a message has reached a durable subscription.
 func (b *mailbox) topicsOf(m *message.Message) []string {
-	return b.subscribedAmong(b.shard.master.reachedTopics(m))
+	return b.subscribedAmong(b.shard.master.router.reachedTopics(m))
 }
 
 func (b *mailbox) subscribedAmong(topics []string) (names []string) {

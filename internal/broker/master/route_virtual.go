@@ -24,8 +24,8 @@ func (rs *ruleSet) applyTo(d message.Destination) bool {
 
 // consumerQueues returns the queues that receive the messages of a virtual topic. A queue name with
 // wildcards, such as Consumer.A.VirtualTopic.>, receives from all matching topics.
-func (ms *master) consumerQueues(v *policy.VirtualTopic, topic string) (all []*mailbox) {
-	d := &ms.registry
+func (r *router) consumerQueues(v *policy.VirtualTopic, topic string) (all []*mailbox) {
+	d := &r.master.registry
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	add := func(box *mailbox) {
@@ -38,10 +38,10 @@ func (ms *master) consumerQueues(v *policy.VirtualTopic, topic string) (all []*m
 		add(d.queues[name])
 	}
 	byAlias := func(name string) bool {
-		alias, ok := ms.queueAlias(v, name)
+		alias, ok := r.master.queueAlias(v, name)
 		return ok && reaches(pattern, alias)
 	}
-	if ms.cfg.Virtual.PathSeparators != "" {
+	if r.master.cfg.Virtual.PathSeparators != "" {
 		for name := range d.queueNames.withPrefix(wildcard.Prefix(v.Prefix)) {
 			if byAlias(name) && !reaches(pattern, name) {
 				add(d.queues[name])
@@ -96,7 +96,7 @@ func (rs *ruleSet) deadLetterTargets(topic string) []*mailbox {
 		if !reaches(v.Name, topic) {
 			continue
 		}
-		for _, box := range rs.master.consumerQueues(&v, topic) {
+		for _, box := range rs.master.router.consumerQueues(&v, topic) {
 			if !listed[box] {
 				boxes, listed[box] = append(boxes, box), true
 			}

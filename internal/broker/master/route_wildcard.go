@@ -48,16 +48,18 @@ func reachesPart(patterns, name string) bool {
 
 // confines reports whether the wildcards of a name must not widen the names that the broker derives
 // from it. They do so in ActiveMQ, but nobody's permission is checked for a derived name.
-func (ms *master) confines(name string) bool { return ms.cfg.Access != nil && hasWildcard(name) }
+func (rs *ruleSet) confines(name string) bool {
+	return rs.master.cfg.Access != nil && hasWildcard(name)
+}
 
 // confined makes the name of a dead letter destination literal, if its wildcards would lead to the
 // subscribers or rules of other destinations. Consumers of a queue are checked by mayReadMatch.
-func (ms *master) confined(d message.Destination) message.Destination {
-	v := &ms.rules().Virtual
+func (rs *ruleSet) confined(d message.Destination) message.Destination {
+	v := &rs.Virtual
 	diverts := func(c policy.Composite) bool {
 		return c.Destination.Kind == d.Kind && reachesPart(c.Destination.Name, d.Name)
 	}
-	if ms.confines(d.Name) && (d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts)) {
+	if rs.confines(d.Name) && (d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts)) {
 		d.Name = wildcard.Literal(d.Name)
 	}
 	return d
@@ -77,7 +79,7 @@ func (rs *ruleSet) mirrorOf(m *policy.Mirror, l *leg) (_ message.Destination, ok
 	topic := m.Topic(queue)
 	narrower := wildcard.Literal(topic.Name) != m.Prefix+wildcard.Literal(queue.Name)+m.Postfix
 	wider := m.Postfix != "" && wildcard.Extent(topic.Name) != topic.Name
-	return topic, !narrower && !(wider && rs.master.confines(queue.Name))
+	return topic, !narrower && !(wider && rs.confines(queue.Name))
 }
 
 // overlappingSubscribers returns the non-durable subscribers of a topic whose name has wildcards,

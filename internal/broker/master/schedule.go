@@ -36,14 +36,14 @@ type scheduledSend struct {
 // with a fixed target (s.only) is never scheduled again.
 func (ms *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localConn) error {
 	if s.only != nil {
-		return ms.route(ctx, "send", s, from)
+		return ms.router.findTargets(ctx, "send", s, from)
 	}
-	plan, err := ms.plan(s.msg, from)
+	plan, err := ms.scheduler.planOf(s.msg, from)
 	if err != nil {
 		return err
 	}
 	if plan == nil {
-		return ms.route(ctx, "send", s, from)
+		return ms.router.findTargets(ctx, "send", s, from)
 	}
 	s.scheduled = &scheduledSend{plan: plan}
 	if s.msg.Expiration != 0 && s.msg.Timestamp == 0 { // the time to live restarts from the timestamp
@@ -55,7 +55,7 @@ func (ms *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localC
 	}
 	list, _ := s.msg.Destination.Split()                                       // checkNames has reported the error
 	if slices.ContainsFunc(list, ms.rules().virtualTopics().standsForOthers) { // a mirror may refuse it
-		if _, err := ms.plannedRoute(s.msg.Destination); err != nil {
+		if _, err := ms.router.plannedRoute(s.msg.Destination); err != nil {
 			return err
 		}
 	}
@@ -72,8 +72,8 @@ func (ms *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localC
 		return err
 	}
 	if s.msg = from.withOwner(s.msg); from.isPermittedMigration() {
-		ms.markImported(s.msg, *plan)
-		if err := ms.prepareForMigratedJobs(); err != nil {
+		ms.scheduler.markImported(s.msg, *plan)
+		if err := ms.scheduler.ids.prepareForMigratedJobs(); err != nil {
 			return err
 		}
 	}
@@ -92,9 +92,9 @@ const (
 )
 
 // markImported adds to the result of withOwner the last due time that gets anySelector.
-func (ms *master) markImported(m *message.Message, plan schedule.Plan) {
+func (s *scheduler) markImported(m *message.Message, plan schedule.Plan) {
 	until := int64(math.MaxInt64)
-	if now := ms.cfg.Now(); plan.Cron != "" || plan.Repeat < 0 {
+	if now := s.master.cfg.Now(); plan.Cron != "" || plan.Repeat < 0 {
 		until = addMillis(plan.First(now.UnixMilli(), now.Location()), endlessImportGrace.Milliseconds())
 	}
 	first := slices.IndexFunc(m.Properties, func(p message.Property) bool { return p.Name == propOwner })
@@ -124,12 +124,12 @@ func checkNames(op string, d message.Destination) error {
 	return nil
 }
 
-// plan returns the schedule that the properties of a message request, or nil.
-func (ms *master) plan(m *message.Message, from *localConn) (*schedule.Plan, error) {
+// planOf returns the schedule that the properties of a message request, or nil.
+func (s *scheduler) planOf(m *message.Message, from *localConn) (*schedule.Plan, error) {
 	if !slices.ContainsFunc(m.Properties, func(p message.Property) bool { return strings.HasPrefix(p.Name, broker.PropScheduled) }) {
 		return nil, nil
 	}
-	if _, asksReach := m.Property(propReachOf); ms.cfg.NoScheduler && !asksReach { // a rollback needs the rules in any case
+	if _, asksReach := m.Property(propReachOf); s.master.cfg.NoScheduler && !asksReach { // a rollback needs the rules in any case
 		return nil, nil
 	}
 	var q schedule.Request
@@ -159,13 +159,13 @@ func (ms *master) plan(m *message.Message, from *localConn) (*schedule.Plan, err
 			asked = true
 		}
 		if err != nil {
-			return nil, broker.Errorf(broker.KindInvalidArgument, "send", "property %s: %v%s%s", p.Name, err, ms.cronAnswer(m), from.reachAnswer(m))
+			return nil, broker.Errorf(broker.KindInvalidArgument, "send", "property %s: %v%s%s", p.Name, err, s.cronAnswer(m), from.reachAnswer(m))
 		}
 	}
-	if !asked || ms.cfg.NoScheduler {
+	if !asked || s.master.cfg.NoScheduler {
 		return nil, nil
 	}
-	if max := ms.cfg.MaxRepeat; max > 0 && q.Repeat > max {
+	if max := s.master.cfg.MaxRepeat; max > 0 && q.Repeat > max {
 		return nil, broker.Errorf(broker.KindInvalidArgument, "send", "property %s is %d, and the limit is %d (maxSchedulerRepeatAllowed)", propRepeat, q.Repeat, max)
 	}
 	plan, err := schedule.New(q)
@@ -216,10 +216,10 @@ func (s *outgoing) schedule(ms *master, b *store.Batch) {
 	headers.Put(h)
 }
 
-// occurrence returns the form in which a scheduled message is delivered at now: with its job id and
+// occurrenceOf returns the form in which a scheduled message is delivered at now: with its job id and
 // without the scheduling properties. Each delivery of a repeating message gets a new id. The time
 // to live starts at now [ActiveMQ SchedulerBroker].
-func (ms *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Plan, now int64) *message.Message {
+func (s *scheduler) occurrenceOf(m *message.Message, j *store.Job, plan *schedule.Plan, now int64) *message.Message {
 	c := *m
 	if isImported(m, j.Due) {
 		c.Blank |= anySelector
@@ -232,9 +232,9 @@ func (ms *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pl
 			c.Properties = append(c.Properties, p)
 		}
 	}
-	c.Properties = append(c.Properties, message.Property{Name: propJob, Value: ms.jobID(j.ID)})
+	c.Properties = append(c.Properties, message.Property{Name: propJob, Value: s.ids.format(j.ID)})
 	if plan.Repeat != 0 || plan.Cron != "" {
-		c.ID, c.Identity = ms.repeatID(), ""
+		c.ID, c.Identity = s.master.identities.repeatID(), ""
 		c.Properties = slices.DeleteFunc(c.Properties, func(p message.Property) bool { return p.Name == propDuplicate })
 		if id, _ := m.Property(session.ExpiryOf); id == m.ID {
 			c = *c.With(session.ExpiryOf, c.ID)
@@ -248,7 +248,7 @@ func (ms *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pl
 		c.Expiration = addMillis(c.Expiration, now-c.Timestamp)
 		c.Timestamp = now
 	}
-	if ms.precedesRestore(j.Due) || plan.Cron == "" && plan.Repeat > 0 && ms.isRestoredJob(j.ID) { // such a series resumes where it was
+	if s.master.precedesRestore(j.Due) || plan.Cron == "" && plan.Repeat > 0 && s.ids.isRestored(j.ID) { // such a series resumes where it was
 		return asResent(&c)
 	}
 	return &c

@@ -44,19 +44,19 @@ func (b *Broker) Jobs(after store.JobPos, n int) ([]Job, error) {
 	}
 	all := make([]Job, len(page))
 	for i := range page {
-		if all[i], err = ms.describeJob(&page[i]); err != nil {
+		if all[i], err = ms.scheduler.describeJob(&page[i]); err != nil {
 			return nil, &broker.Error{Kind: broker.KindInternal, Op: "list jobs", Detail: jobName(page[i].ID), Err: err}
 		}
 	}
 	return all, nil
 }
 
-func (ms *master) describeJob(j *store.Job) (Job, error) {
+func (s *scheduler) describeJob(j *store.Job) (Job, error) {
 	m, plan, err := readJob(j)
 	if err != nil {
 		return Job{}, err
 	}
-	return Job{At: j.JobPos, ID: ms.jobID(j.ID), Message: withoutRecord(m), BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
+	return Job{At: j.JobPos, ID: s.ids.format(j.ID), Message: withoutRecord(m), BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
 }
 
 // RemoveJob removes a job by its scheduledJobId, or by the JMSMessageID of its message.
@@ -66,23 +66,24 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return ms.discardJob(ctx, id, n, 0)
+	return ms.scheduler.discardJob(ctx, id, n, 0)
 }
 
 // discardJob moves the job n to the bin. id names the job in errors. See checkDue for due.
-func (ms *master) discardJob(ctx context.Context, id string, n store.JobID, due int64) error {
+func (s *scheduler) discardJob(ctx context.Context, id string, n store.JobID, due int64) error {
 	const op = "remove job"
-	j, err := ms.cfg.Store.Job(n)
+	j, err := s.master.cfg.Store.Job(n)
 	if err != nil {
 		return jobError(op, id, err)
 	}
 	v := binnedVolume(&j)
-	return ms.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return ms.removeJob(ctx, op, id, n, due, toBin) })
+	return s.master.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return s.removeJob(ctx, op, id, n, due, toBin) })
 }
 
 // removeJob removes the job n after discardVia has checked the request. id names the job in errors.
-func (ms *master) removeJob(ctx context.Context, op, id string, n store.JobID, due int64, toBin bool) (err error) {
-	defer ms.scheduler.hold(n)()
+func (s *scheduler) removeJob(ctx context.Context, op, id string, n store.JobID, due int64, toBin bool) (err error) {
+	ms := s.master
+	defer s.hold(n)()
 	var bin store.QueueID
 	if toBin {
 		if bin, err = ms.removalBins.findForJobs(ctx, ms); err != nil {
@@ -104,7 +105,7 @@ func (ms *master) removeJob(ctx context.Context, op, id string, n store.JobID, d
 		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
 			return err
 		}
-		if err := ms.jobChange(ctx, op, id, &batch, func() {}); broker.KindOf(err) != broker.KindNotFound {
+		if err := s.jobChange(ctx, op, id, &batch, func() {}); broker.KindOf(err) != broker.KindNotFound {
 			return err
 		}
 	}
@@ -142,7 +143,7 @@ func (b *Broker) RemoveJobs(ctx context.Context, from, to int64) error {
 	}
 	var v volume
 	var ids []store.JobID
-	if err := ms.eachJob(max(from, 1), to, func(page []store.Job) error {
+	if err := ms.scheduler.eachJob(max(from, 1), to, func(page []store.Job) error {
 		for i := range page {
 			v, ids = v.plus(binnedVolume(&page[i])), append(ids, page[i].ID)
 		}
@@ -155,7 +156,7 @@ func (b *Broker) RemoveJobs(ctx context.Context, from, to int64) error {
 			var wg sync.WaitGroup
 			errs := make([]error, len(some))
 			for i, id := range some {
-				wg.Go(func() { errs[i] = unlessGone(ms.removeJob(ctx, op, jobName(id), id, 0, toBin)) })
+				wg.Go(func() { errs[i] = unlessGone(ms.scheduler.removeJob(ctx, op, jobName(id), id, 0, toBin)) })
 			}
 			wg.Wait()
 			if err := cmp.Or(errs...); err != nil {
@@ -193,7 +194,7 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 		plan.MoveFrom(j.Due, at)
 		var batch store.Batch
 		batch.Fire(store.Fire{Job: n, Due: j.Due, Next: at, Spec: plan.Append(nil)})
-		err = ms.jobChange(ctx, op, id, &batch, func() { ms.scheduler.arrived(store.JobPos{Due: at, ID: n}) })
+		err = ms.scheduler.jobChange(ctx, op, id, &batch, func() { ms.scheduler.arrived(store.JobPos{Due: at, ID: n}) })
 		if err == nil || broker.KindOf(err) != broker.KindNotFound {
 			return err
 		}
@@ -201,8 +202,8 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 }
 
 // jobChange logs a change of one job, and calls then if the change succeeds.
-func (ms *master) jobChange(ctx context.Context, op, id string, b *store.Batch, then func()) error {
-	out, err := ms.proposeAndWait(ctx, op, b, func(out store.Outcome, err error) {
+func (s *scheduler) jobChange(ctx context.Context, op, id string, b *store.Batch, then func()) error {
+	out, err := s.master.proposeAndWait(ctx, op, b, func(out store.Outcome, err error) {
 		if err == nil && out.Code == store.Done {
 			then()
 		}
@@ -218,10 +219,10 @@ func (b *Broker) job(op, id string) (*master, store.JobID, error) {
 	if ms == nil {
 		return nil, 0, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	if n, ok, err := ms.parseJobID(op, id); ok {
+	if n, ok, err := ms.scheduler.ids.parse(op, id); ok {
 		return ms, n, err
 	}
-	n, err := ms.jobOfMessage(op, id, func(*message.Message) error { return nil })
+	n, err := ms.scheduler.jobOfMessage(op, id, func(*message.Message) error { return nil })
 	if err == nil && n == 0 {
 		err = jobError(op, id, store.ErrNoJob)
 	}
@@ -240,7 +241,7 @@ func jobError(op, id string, err error) error {
 // the job id.
 func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 	const op = "remove job"
-	n, isJobID, err := c.master.parseJobID(op, name)
+	n, isJobID, err := c.master.scheduler.ids.parse(op, name)
 	if err != nil || isJobID && !c.authEnabled() {
 		return n, err
 	}
@@ -248,7 +249,7 @@ func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 		return 0, err
 	}
 	if !isJobID {
-		return c.master.jobOfMessage(op, name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
+		return c.master.scheduler.jobOfMessage(op, name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
 	}
 	j, err := c.master.cfg.Store.Job(n)
 	if errors.Is(err, store.ErrNoJob) {
@@ -265,14 +266,14 @@ func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 // Jobs for which permitted returns an error are skipped; that error is returned if no other job
 // matches. An application can give several messages the same id. If several permitted jobs match,
 // jobOfMessage returns an error.
-func (ms *master) jobOfMessage(op, id string, permitted func(*message.Message) error) (store.JobID, error) {
+func (s *scheduler) jobOfMessage(op, id string, permitted func(*message.Message) error) (store.JobID, error) {
 	if id == "" {
 		return 0, nil
 	}
 	var found store.JobID
 	var denied error
 	spellings, _ := trace.Spellings(id)
-	err := ms.eachJob(1, math.MaxInt64, func(page []store.Job) error {
+	err := s.eachJob(1, math.MaxInt64, func(page []store.Job) error {
 		for i := range page {
 			j := &page[i]
 			m, err := message.DecodeHeader(j.Header)
@@ -417,10 +418,10 @@ func dueRange(m *message.Message) (from, to int64, err error) {
 const jobReaders = 4
 
 // eachJob calls f for each page of the jobs that are due in a time range.
-func (ms *master) eachJob(from, to int64, f func(page []store.Job) error) error {
+func (s *scheduler) eachJob(from, to int64, f func(page []store.Job) error) error {
 	after := store.JobPos{Due: from - 1, ID: math.MaxUint64 - 1}
 	for {
-		last, err := ms.jobPage(after, to, f)
+		last, err := s.readPage(after, to, f)
 		if err != nil || last == after {
 			return err
 		}
@@ -428,16 +429,16 @@ func (ms *master) eachJob(from, to int64, f func(page []store.Job) error) error 
 	}
 }
 
-// jobPage calls f for the page of jobs that follows after, and returns the position of the last
+// readPage calls f for the page of jobs that follows after, and returns the position of the last
 // job.
-func (ms *master) jobPage(after store.JobPos, to int64, f func(page []store.Job) error) (last store.JobPos, err error) {
+func (s *scheduler) readPage(after store.JobPos, to int64, f func(page []store.Job) error) (last store.JobPos, err error) {
 	select {
-	case ms.jobReaders <- struct{}{}:
-		defer func() { <-ms.jobReaders }()
-	case <-ms.ctx.Done():
-		return after, &broker.Error{Kind: broker.KindNotMaster, Op: "manage scheduled messages", Err: ms.ctx.Err()}
+	case s.readers <- struct{}{}:
+		defer func() { <-s.readers }()
+	case <-s.master.ctx.Done():
+		return after, &broker.Error{Kind: broker.KindNotMaster, Op: "manage scheduled messages", Err: s.master.ctx.Err()}
 	}
-	page, err := ms.cfg.Store.Jobs(after, jobRemovals, jobBytes)
+	page, err := s.master.cfg.Store.Jobs(after, jobRemovals, jobBytes)
 	if err != nil {
 		return after, &broker.Error{Kind: broker.KindInternal, Op: "manage scheduled messages", Err: err}
 	}
@@ -453,7 +454,7 @@ func (ms *master) jobPage(after store.JobPos, to int64, f func(page []store.Job)
 
 // removeJobs removes jobs in batches; done is called after the last.
 func (c *localConn) removeJobs(from, to int64, done func(error)) error {
-	err := c.master.eachJob(from, to, func(page []store.Job) error {
+	err := c.master.scheduler.eachJob(from, to, func(page []store.Job) error {
 		var b store.Batch
 		for i := range page {
 			if c.mayRemove(&page[i]) == nil {
@@ -476,7 +477,7 @@ func (c *localConn) browseJobs(from, to int64, ask *message.Message) error {
 	defer memory.Release()
 	sender := jobSender{conn: c.master.internalConn("")}
 	defer sender.conn.Cancel()
-	return c.master.eachJob(from, to, func(page []store.Job) error {
+	return c.master.scheduler.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
 			if err := memory.Resize(0); err != nil { // lets other browsers take a turn
 				return err
@@ -502,7 +503,7 @@ func (c *localConn) missesJob() (missed bool) {
 	if !c.authEnabled() && !c.master.cfg.NoScheduler {
 		return false
 	}
-	_, err := c.master.jobPage(store.JobPos{}, math.MaxInt64, func(page []store.Job) error {
+	_, err := c.master.scheduler.readPage(store.JobPos{}, math.MaxInt64, func(page []store.Job) error {
 		missed = c.master.cfg.NoScheduler || slices.ContainsFunc(page, func(j store.Job) bool {
 			m, err := message.DecodeHeader(j.Header)
 			return err != nil || c.mayManage(access.Read, m) != nil
@@ -539,7 +540,7 @@ const (
 const propCronAfter = "QuorateCronAfter"
 
 // cronAnswer returns the end of that refusal, or "" if m does not ask.
-func (ms *master) cronAnswer(m *message.Message) string {
+func (s *scheduler) cronAnswer(m *message.Message) string {
 	v, _ := m.Property(propCronAfter)
 	after, asks := v.(int64)
 	if !asks || after < 0 {
@@ -550,7 +551,7 @@ func (ms *master) cronAnswer(m *message.Message) string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("; the next cron time is %d", plan.First(after, ms.cfg.Now().Location()))
+	return fmt.Sprintf("; the next cron time is %d", plan.First(after, s.master.cfg.Now().Location()))
 }
 
 // propReachOf asks, like propCronAfter, for the reach of a destination such as queue://a. OpenWire shortens a long
@@ -628,7 +629,7 @@ func (c *localConn) removeMovedJob(name string, n store.JobID, due int64) error 
 			return broker.Errorf(broker.KindSecurity, "remove job", "nothing was changed, because the bin cannot keep the job: %v", err)
 		}
 	}
-	if err := c.master.discardJob(c.reviewed(false), name, n, due); broker.KindOf(err) != broker.KindNotFound {
+	if err := c.master.scheduler.discardJob(c.reviewed(false), name, n, due); broker.KindOf(err) != broker.KindNotFound {
 		return err
 	}
 	return nil
@@ -664,7 +665,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	}
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = ms.name("ID:"), advisoryType, false
-	m = m.Without(propOwner).With(propJob, ms.jobID(j.ID))
+	m = m.Without(propOwner).With(propJob, ms.scheduler.ids.format(j.ID))
 	if _, asked := ask.Property(propDue); asked {
 		m = m.With(propDue, j.Due).With(propLeft, int32(plan.Left())).With(propJobExpiration, m.Expiration)
 		m.Expiration = 0
@@ -689,11 +690,11 @@ func (c *localConn) sendReply(m *message.Message) error {
 	if err := c.mayRoute(m.Destination, m); err != nil {
 		return err
 	}
-	if _, err := c.master.routeFor(c.Ctx, "browse jobs", m.Destination, m, c); err != nil {
+	if _, err := c.master.router.routeFor(c.Ctx, "browse jobs", m.Destination, m, c); err != nil {
 		return err
 	}
 	s := outgoing{msg: m, size: int64(m.Size())}
-	if err := c.master.route(c.Ctx, "browse jobs", &s, c.master.scheduler.c); err != nil {
+	if err := c.master.router.findTargets(c.Ctx, "browse jobs", &s, c.master.scheduler.c); err != nil {
 		return err
 	}
 	// A reply fails instead of waiting for space, because waiting would occupy one of the few

@@ -32,6 +32,9 @@ type scheduler struct {
 	c      *localConn // the internal connection that sends the messages
 	wake   chan struct{}
 
+	ids     jobIDs
+	readers chan struct{} // holds a token for each call of readPage; see jobReaders
+
 	sender  jobSender
 	cursor  store.JobPos             // position of the last job processed; only the scheduler's goroutine uses it
 	bad     map[store.JobID]struct{} // unreadable jobs that were already logged; only the scheduler's goroutine uses it
@@ -47,7 +50,8 @@ type scheduler struct {
 func (s *scheduler) init(ms *master) {
 	s.master, s.wake = ms, make(chan struct{}, 1)
 	s.inFlight, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
-	s.waiting = map[waitKey]*waitingJobs{}
+	s.waiting, s.readers = map[waitKey]*waitingJobs{}, make(chan struct{}, jobReaders)
+	s.ids.master, s.ids.lastAtStart = ms, ms.cfg.Store.LastJob()
 	s.c = ms.newConn(broker.ConnInfo{ID: ms.name("ID:scheduler-"), Protocol: "scheduler"}, broker.DiscardOutlet{})
 	s.c.Ctx, s.c.Cancel = ms.ctx, func() {}
 }
@@ -278,7 +282,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	if c := ms.dottedMessage(m); c != m && checkNames("send", c.Destination) == nil { // the job is older than the path separator
 		job = c
 	}
-	m = ms.occurrence(job, j, plan, now.UnixMilli())
+	m = ms.scheduler.occurrenceOf(job, j, plan, now.UnixMilli())
 	retain := ms.retains(m)
 	if retain {
 		m = m.Without(broker.PropRetain)
@@ -331,13 +335,13 @@ func (o *occurrence) routesLetter(letter *message.Message) bool {
 	}) {
 		return false
 	}
-	return ms.route(ms.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 && !noneKeeps(trial.boxes[:trial.stored], trial.msg)
+	return ms.router.findTargets(ms.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 && !noneKeeps(trial.boxes[:trial.stored], trial.msg)
 }
 
 // admit routes a message and reserves its in-flight bytes and its space, which may block.
 func (o *occurrence) admit(op string, send *outgoing) error {
 	ms := o.s.master
-	if err := ms.route(ms.ctx, op, send, o.s.c); err != nil {
+	if err := ms.router.findTargets(ms.ctx, op, send, o.s.c); err != nil {
 		return err
 	}
 	if err := o.checkDisks(send); err != nil {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
@@ -19,6 +21,14 @@ const jobPrefix = "ID:job-"
 // jobName returns a job's id without that ending, for errors and the log.
 func jobName(id store.JobID) string { return jobPrefix + strconv.FormatUint(uint64(id), 10) }
 
+// jobIDs converts between the numbers of jobs and their scheduledJobIds.
+type jobIDs struct {
+	master      *master
+	lastAtStart store.JobID // the highest number when this term began
+	endings     atomic.Pointer[[]jobEnding]
+	ending      sync.Mutex // held while prepareForMigratedJobs logs its record
+}
+
 // A jobEnding applies to the job numbers above after, until the next one does.
 type jobEnding struct {
 	after store.JobID
@@ -28,19 +38,20 @@ type jobEnding struct {
 
 func (e jobEnding) isMigration() bool { return e.since == 0 }
 
-func (ms *master) hasJobEnding(match func(jobEnding) bool) bool {
-	all := ms.jobEndings.Load()
+func (ids *jobIDs) hasEnding(match func(jobEnding) bool) bool {
+	all := ids.endings.Load()
 	return all != nil && slices.ContainsFunc(*all, match)
 }
 
 // prepareForMigratedJobs logs an ending before the first job of a migration or an import, which gets a new number.
-func (ms *master) prepareForMigratedJobs() error {
+func (ids *jobIDs) prepareForMigratedJobs() error {
+	ms := ids.master
 	if err := ms.retained.awaitReadable(); err != nil {
 		return storeError("send", err)
 	}
-	ms.endingJobs.Lock()
-	defer ms.endingJobs.Unlock()
-	if ms.hasJobEnding(jobEnding.isMigration) {
+	ids.ending.Lock()
+	defer ids.ending.Unlock()
+	if ids.hasEnding(jobEnding.isMigration) {
 		return nil
 	}
 	state := &ms.retained.state
@@ -48,13 +59,13 @@ func (ms *master) prepareForMigratedJobs() error {
 	if err := state.sync("send"); err != nil {
 		return err
 	}
-	ms.loadJobEndings()
+	ids.loadEndings()
 	return nil
 }
 
-// loadJobEndings reads the records of the cluster's restores and of its first migrated job; see reviseSessions.
-func (ms *master) loadJobEndings() {
-	records := ms.retained.state.list(recoveryPrefix)
+// loadEndings reads the records of the cluster's restores and of its first migrated job; see reviseSessions.
+func (ids *jobIDs) loadEndings() {
+	records := ids.master.retained.state.list(recoveryPrefix)
 	slices.SortFunc(records, func(a, b stateRecord) int { return cmp.Compare(a.pos.Seq, b.pos.Seq) })
 	var all []jobEnding
 	for _, rec := range records {
@@ -64,20 +75,20 @@ func (ms *master) loadJobEndings() {
 			all = append(all, e)
 		}
 	}
-	ms.jobEndings.Store(&all)
+	ids.endings.Store(&all)
 }
 
-// jobID returns the scheduledJobId of a job. It waits for the records. Only a restored cluster waits for damaged ones.
-func (ms *master) jobID(n store.JobID) string {
-	if ms.retained.awaitReadable() != nil && ms.cfg.RecoveryID != "" {
-		<-ms.retained.loaded // also closed when the broker stops
+// format returns the scheduledJobId of a job. It waits for the records. Only a restored cluster waits for damaged ones.
+func (ids *jobIDs) format(n store.JobID) string {
+	if ids.master.retained.awaitReadable() != nil && ids.master.cfg.RecoveryID != "" {
+		<-ids.master.retained.loaded // also closed when the broker stops
 	}
-	return ms.knownJobID(n)
+	return ids.formatNow(n)
 }
 
-// knownJobID is jobID for a caller that must not wait.
-func (ms *master) knownJobID(n store.JobID) string {
-	if all := ms.jobEndings.Load(); all != nil {
+// formatNow is format for a caller that must not wait.
+func (ids *jobIDs) formatNow(n store.JobID) string {
+	if all := ids.endings.Load(); all != nil {
 		for _, e := range slices.Backward(*all) {
 			if n > e.after {
 				return jobName(n) + e.text
@@ -96,9 +107,9 @@ func withJobOwner(m *message.Message, owner string) *message.Message {
 	return m
 }
 
-// parseJobID is the inverse of jobID and withJobOwner. It reports false if name is not a job id. The number is 0 if the id
+// parse is the inverse of format and withJobOwner. It reports false if name is not a job id. The number is 0 if the id
 // belongs to a job that a restore has lost. The id of another broker's job, or of a migrated one, is an error.
-func (ms *master) parseJobID(op, name string) (store.JobID, bool, error) {
+func (ids *jobIDs) parse(op, name string) (store.JobID, bool, error) {
 	name, owner, foreign := strings.Cut(name, "@")
 	text, ok := strings.CutPrefix(name, jobPrefix)
 	number, _, _ := strings.Cut(text, "-r")
@@ -106,10 +117,10 @@ func (ms *master) parseJobID(op, name string) (store.JobID, bool, error) {
 	if !ok || err != nil {
 		return 0, false, nil
 	}
-	switch outdated := ms.jobID(store.JobID(n)) != name; {
-	case owner != "" && owner != ms.cfg.Name:
+	switch outdated := ids.format(store.JobID(n)) != name; {
+	case owner != "" && owner != ids.master.cfg.Name:
 		return 0, true, broker.Errorf(broker.KindInvalidArgument, op, "the job %s belongs to the broker %q: send the request there", broker.Clip(name), broker.Clip(owner))
-	case foreign && owner == "", outdated && ms.hasJobEnding(jobEnding.isMigration):
+	case foreign && owner == "", outdated && ids.hasEnding(jobEnding.isMigration):
 		return 0, true, broker.Errorf(broker.KindInvalidArgument, op, "the job %s belongs to an earlier cluster: browse the jobs for the current ids", broker.Clip(name))
 	case outdated:
 		return 0, true, nil
@@ -117,7 +128,7 @@ func (ms *master) parseJobID(op, name string) (store.JobID, bool, error) {
 	return store.JobID(n), true, nil
 }
 
-// isRestoredJob reports whether a job is older than the cluster's last restore.
-func (ms *master) isRestoredJob(n store.JobID) bool {
-	return ms.hasJobEnding(func(e jobEnding) bool { return !e.isMigration() && n <= e.after })
+// isRestored reports whether a job is older than the cluster's last restore.
+func (ids *jobIDs) isRestored(n store.JobID) bool {
+	return ids.hasEnding(func(e jobEnding) bool { return !e.isMigration() && n <= e.after })
 }

@@ -122,14 +122,14 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 	if err := c.checkSalvaged(s); err != nil {
 		return err
 	}
-	c.master.avoidUsedNumber(s, false)
+	c.master.duplicates.avoidUsedNumber(s, false)
 	a, err := c.admit("send", by, one[:], nil)
 	if err != nil {
 		return err
 	}
 	if s.shared != nil {
-		done = c.master.commonKeys.sequence(c.master.ctx, s, done)
-		c.master.mergeRoutes(s)
+		done = c.master.duplicates.common.sequence(c.master.ctx, s, done)
+		c.master.duplicates.mergeRoutes(s)
 	}
 	o := newSendOp("send", s, done)
 	o.room = a.room
@@ -181,13 +181,13 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 		m = withJobOwner(m, "") // the job is gone, or has a new id
 	}
 	if c.master.rules().stamped && s.only == nil && !policy.IsMigrationQueue(m.Destination) {
-		m = c.master.stamp(m, c)
+		m = c.master.rules().stamp(m, c)
 	}
 	if (s.only == nil || m.Destination.Kind == message.Topic) && c.master.retains(m) { // a fixed queue leads to no topic
 		s.retain, m = true, m.Without(broker.PropRetain)
 	}
 	if m.Wire != nil && m.Wire.Compressed {
-		m = c.master.withInflateLimit(m)
+		m = withInflateLimit(m, c.master.cfg.Limits.InflatedSize)
 	}
 	if p.ID, err = duplicateID(p, m.Destination); err != nil {
 		return false, err
@@ -234,7 +234,7 @@ func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, ack
 			logged += own + further
 		}
 	}
-	if err := c.master.checkCopies(op, copies); err != nil {
+	if err := c.master.usage.checkCopies(op, copies); err != nil {
 		return a, err
 	}
 	u := &c.master.usage
@@ -303,7 +303,7 @@ func (s *outgoing) failsAsAWhole() bool {
 // a full queue instead of waiting for a consumer.
 func (c *localConn) admitNow(op string, s *outgoing) (room reservation, full *queueFull, err error) {
 	_, copies := s.weigh(&c.master.usage, 0)
-	if err := c.master.checkCopies(op, copies); err != nil {
+	if err := c.master.usage.checkCopies(op, copies); err != nil {
 		return nil, nil, err
 	}
 	if err := c.master.admission.acquire(c.Ctx, s.size); err != nil {
@@ -340,7 +340,8 @@ func (s *outgoing) copyBytes() int64 {
 
 // checkCopies bounds the stored copies of one request, which every node holds in memory at once. The
 // limit is the memory for the subscriptions themselves, so an ordinary message can reach all of them.
-func (ms *master) checkCopies(op string, bytes int64) error {
+func (u *usage) checkCopies(op string, bytes int64) error {
+	ms := u.master
 	if bytes <= ms.cfg.Limits.Transaction || bytes <= ms.registry.resources.quotas.ObjectBytes {
 		return nil
 	}
@@ -459,7 +460,7 @@ func sendApplied(o *op, res store.Result) error {
 
 // sendUnchecked proposes a message again without duplicate detection.
 func (o *op) sendUnchecked() {
-	o.send.producer, o.send.msg = broker.Producer{}, o.c.master.asCopy(o.send.msg)
+	o.send.producer, o.send.msg = broker.Producer{}, o.c.master.identities.asCopy(o.send.msg)
 	var b store.Batch
 	o.send.log(o.c.master, &b)
 	o.send.tag.addTo(&b)
@@ -472,7 +473,7 @@ func (o *op) sendUnchecked() {
 // has the positions that the store assigned, and is nil if the message was not logged. For an
 // unlogged message, the last shard that receives it releases its in-flight bytes.
 func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
-	if out == nil && c.master.resent(s) {
+	if out == nil && c.master.duplicates.resent(s) {
 		c.duplicate(s)
 		c.master.admission.release(s.size)
 		return nil
@@ -511,7 +512,7 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 	each := bytes / int64(max(len(rest)+min(len(s.topics), 1), 1)) // a copy counts until its own shard has handled it
 	bytes -= each * int64(len(rest))
 	enqueued, targets := arrived > 0 || len(rest)+len(s.late) > 0, append(slices.Clip(s.boxes), s.late...)
-	audit, published := c.master.published.audit(s), forReplay(s.msg, s.topics)
+	audit, published := c.master.duplicates.published.audit(s), forReplay(s.msg, s.topics)
 	for i := len(s.topics) - 1; i >= 0; i-- {
 		t := c.master.currentTopic(s.topics[i].topic)
 		if s.epoch.publish(t, published, targets, c, bytes, enqueued, audit) {

@@ -11,6 +11,16 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
+// duplicates detects the messages that were sent before. The store has the keys of logged messages, and the
+// fields hold the keys that it lacks.
+type duplicates struct {
+	master    *master
+	forwarded forwardedKeys
+	published publishedKeys
+	clients   clientKeys
+	common    commonKeys
+}
+
 // duplicateID returns the store's duplicate key for p.ID and a destination.
 func duplicateID(p *broker.Producer, to message.Destination) (string, error) {
 	if p.ID == "" {
@@ -38,22 +48,22 @@ func duplicateID(p *broker.Producer, to message.Destination) (string, error) {
 // after that one stay small. The name is therefore the part of the id before the incremented
 // number. The sequence number combines the incremented number with the small numbers after it.
 
-// isDuplicate reports whether duplicate detection will drop a routed message. Flow control must not
+// drops reports whether duplicate detection will drop a routed message. Flow control must not
 // refuse such a message, because the sender would conclude that the original was not accepted.
-func (ms *master) isDuplicate(s *outgoing) bool {
+func (d *duplicates) drops(s *outgoing) bool {
 	if !s.logged() {
-		return ms.forwarded.has(s) || ms.clientKeys.has(s)
+		return d.forwarded.has(s) || d.clients.has(s)
 	}
-	stored, boxes, _ := ms.unserved(s)
-	return stored != nil && len(boxes) == 0 || ms.hasStored(&s.producer)
+	stored, boxes, _ := d.unserved(s)
+	return stored != nil && len(boxes) == 0 || d.hasStored(&s.producer)
 }
 
 // hasStored reports whether the store remembers a message with one of the keys of p.
-func (ms *master) hasStored(p *broker.Producer) bool {
+func (d *duplicates) hasStored(p *broker.Producer) bool {
 	if p.New {
 		return false
 	}
-	keys := ms.cfg.Store
+	keys := d.master.cfg.Store
 	_, seen := keys.HasSequence(p.Name, p.Sequence)
 	return seen && p.Sequence != 0 || p.ID != "" && keys.HasSentID(p.ID)
 }
@@ -231,4 +241,6 @@ func (s *outgoing) seen(known func(forwardedKey) bool) bool {
 }
 
 // resent records a message that needs no log entry, and reports whether it was sent before.
-func (ms *master) resent(s *outgoing) bool { return ms.forwarded.resent(s) || ms.clientKeys.resent(s) }
+func (d *duplicates) resent(s *outgoing) bool {
+	return d.forwarded.resent(s) || d.clients.resent(s)
+}

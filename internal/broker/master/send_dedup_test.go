@@ -301,7 +301,7 @@ func TestResendOfUnloggedMessage(t *testing.T) {
 			send(p, "resent", false)
 			r.transfer()
 			send(p, "resent in a transaction", true)
-			if n := len(r.b.current().forwarded.order); n != 0 {
+			if n := len(r.b.current().duplicates.forwarded.order); n != 0 {
 				t.Errorf("the clients have taken %d keys of the bridges", n)
 			}
 			p.New = true

@@ -102,12 +102,12 @@ func (c *localConn) separate(p *broker.Producer, m *message.Message) (signed *me
 		return m, nil
 	}
 	keys, w := c.sharedKeysOf(*p, m, first), wireOf(m)
-	stored := c.master.storedBefore(keys.common) || c.master.hasStored(&keys.plain)
+	stored := c.master.duplicates.storedBefore(keys.common) || c.master.duplicates.hasStored(&keys.plain)
 	if k, ok := forwardedKeyOf(&keys.common); ok {
 		keys.digest, shared = k, keys
-		c.master.commonKeys.add(k)
+		c.master.duplicates.common.add(k)
 	}
-	*p = keys.after(c.master, furtherHops(m), reachedDurable)
+	*p = keys.after(&c.master.duplicates, furtherHops(m), reachedDurable)
 	if keys.own != "" || stored {
 		w.Sender, w.Resent = keys.claimed+keys.own, w.Resent || stored
 		m = withWire(m, w)
@@ -133,13 +133,13 @@ func (c *localConn) sharedKeysOf(p broker.Producer, m *message.Message, first me
 }
 
 // after returns the keys of the same sender's copy with that result of furtherHops and that reach.
-func (k *sharedKeys) after(ms *master, hops int, reached topicReach) broker.Producer {
+func (k *sharedKeys) after(d *duplicates, hops int, reached topicReach) broker.Producer {
 	switch {
 	case reached != reachedDurable:
 		return variant(k.common, k.own+"\x00"+k.claimed+"\x00"+strconv.Itoa(hops)+"/"+strconv.Itoa(int(reached)))
 	case hops > 0:
 		return variant(k.common, k.own+"\x00"+k.claimed+"\x00"+strconv.Itoa(hops))
-	case k.claimed != "" || k.own != "" && !ms.hasStored(&k.plain):
+	case k.claimed != "" || k.own != "" && !d.hasStored(&k.plain):
 		return variant(k.common, k.own+"\x00"+k.claimed)
 	}
 	return k.plain
@@ -190,19 +190,19 @@ const maxMergedHops = 16
 
 // mergeRoutes adds the reach to the keys of an admitted topic message, and hides the message from the recipients that have
 // a copy. It flags a message of which a queue has a copy from another route.
-func (ms *master) mergeRoutes(s *outgoing) {
+func (d *duplicates) mergeRoutes(s *outgoing) {
 	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && (s.stored > 0 || s.logsOnlyKeys()) {
 		if reached := s.reach(); reached != reachedDurable {
-			s.producer = s.shared.after(ms, furtherHops(s.msg), reached)
+			s.producer = s.shared.after(d, furtherHops(s.msg), reached)
 		}
 	}
-	if stored, boxes, topics := ms.unserved(s); len(boxes)+len(topics) > 0 {
-		if s.boxes, s.stored, s.topics = boxes, len(boxes), topics; ms.hasStored(&s.producer) {
+	if stored, boxes, topics := d.unserved(s); len(boxes)+len(topics) > 0 {
+		if s.boxes, s.stored, s.topics = boxes, len(boxes), topics; d.hasStored(&s.producer) {
 			s.producer = broker.Producer{Forwarded: true} // the store must not drop the message
 		}
 	} else if stored != nil {
 		s.producer = *stored // the store drops the message
-	} else if inQueue := ms.meetsRoutedCopy(s); ms.meetsOriginal(s) || inQueue {
+	} else if inQueue := d.meetsRoutedCopy(s); d.meetsOriginal(s) || inQueue {
 		s.flagResent()
 	}
 }
@@ -210,19 +210,19 @@ func (ms *master) mergeRoutes(s *outgoing) {
 // meetsRoutedCopy records the queues of a forwarded message, and reports whether one of them gets the message both from
 // a rule of this broker and from the same rule of another. That happens if bridges forward a virtual topic and its queues.
 // The second copy cannot be dropped, because the stored keys do not say which queues have received the first.
-func (ms *master) meetsRoutedCopy(s *outgoing) (meets bool) {
-	m, keys := s.msg, &ms.commonKeys.routed
+func (d *duplicates) meetsRoutedCopy(s *outgoing) (meets bool) {
+	m, keys := s.msg, &d.common.routed
 	for _, box := range s.boxes {
 		own, other, sentTo := uint64(routedHere), uint64(routedBefore), box.dest
 		if box.dest == m.Destination {
 			own, other, sentTo = other, own, m.Original
 		}
-		if box.dest.Kind != message.Queue || sentTo.IsZero() && !ms.rules().virtualTopics().feed(box.dest) {
+		if box.dest.Kind != message.Queue || sentTo.IsZero() && !d.master.rules().virtualTopics().feed(box.dest) {
 			continue
 		}
 		name := box.dest.Name + "\x00" + m.JMSMessageID()
 		keys.add(digestOf(name, own))
-		meets = meets || keys.knows(digestOf(name, other)) || ms.storedFor(s, sentTo)
+		meets = meets || keys.knows(digestOf(name, other)) || d.storedFor(s, sentTo)
 	}
 	return meets
 }
@@ -231,11 +231,11 @@ const routedHere, routedBefore = 0, 1
 
 // meetsOriginal is like meetsRoutedCopy, for a composite topic that keeps its messages. Its targets can be topics, or
 // lead to further rules.
-func (ms *master) meetsOriginal(s *outgoing) bool {
-	m, keys := s.msg, &ms.commonKeys.routed
-	hasRule := func(d message.Destination) bool {
-		return slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool {
-			return c.Destination.Kind == d.Kind && wildcard.Match(c.Destination.Name, d.Name)
+func (d *duplicates) meetsOriginal(s *outgoing) bool {
+	m, keys := s.msg, &d.common.routed
+	hasRule := func(to message.Destination) bool {
+		return slices.ContainsFunc(d.master.rules().Virtual.Composites, func(c policy.Composite) bool {
+			return c.Destination.Kind == to.Kind && wildcard.Match(c.Destination.Name, to.Name)
 		})
 	}
 	original, copied := m.Destination.Kind == message.Topic && hasRule(m.Destination), m.Original != m.Destination && hasRule(m.Original)
@@ -243,25 +243,25 @@ func (ms *master) meetsOriginal(s *outgoing) bool {
 		return false
 	}
 	here, before := digestOf(m.JMSMessageID(), routedHere), digestOf(m.JMSMessageID(), routedBefore)
-	meets := original && keys.knows(before) || copied && (keys.knows(here) || ms.storedFor(s, m.Original))
+	meets := original && keys.knows(before) || copied && (keys.knows(here) || d.storedFor(s, m.Original))
 	if original {
 		keys.add(here)
 	}
 	if copied {
 		keys.add(before)
 	}
-	if meets && ms.host.ShouldLog("composite at both brokers") {
-		ms.cfg.Logger.Warn("A bridge forwards both a composite topic and its targets, which can get each message twice: exclude either from the connector",
+	if meets && d.master.host.ShouldLog("composite at both brokers") {
+		d.master.cfg.Logger.Warn("A bridge forwards both a composite topic and its targets, which can get each message twice: exclude either from the connector",
 			"destination", broker.Clip(m.Destination.String()))
 	}
 	return meets
 }
 
 // storedFor reports whether the store has the key that a forwarded message would have with another destination.
-func (ms *master) storedFor(s *outgoing, d message.Destination) bool {
+func (d *duplicates) storedFor(s *outgoing, to message.Destination) bool {
 	p := s.shared.common
 	producer, ok := strings.CutSuffix(p.Name, " "+s.msg.Destination.String())
-	return ok && !d.IsZero() && ms.storedBefore(broker.Producer{Name: producer + " " + d.String(), Sequence: p.Sequence})
+	return ok && !to.IsZero() && d.storedBefore(broker.Producer{Name: producer + " " + to.String(), Sequence: p.Sequence})
 }
 
 func (s *outgoing) flagResent() { s.msg = asResent(s.msg) }
@@ -276,11 +276,11 @@ func asResent(m *message.Message) *message.Message {
 // unserved returns the keys of a stored copy of a forwarded topic message, or nil, and the recipients that may still need
 // the message. Bridges may have skipped a copy with more hops because of their TTL. They also get a resend
 // that has had no durable subscriber here, because only a later broker knows whether it has had one there.
-func (ms *master) unserved(s *outgoing) (stored *broker.Producer, boxes []*mailbox, topics []topicTarget) {
+func (d *duplicates) unserved(s *outgoing) (stored *broker.Producer, boxes []*mailbox, topics []topicTarget) {
 	if s.shared == nil || !s.msg.Destination.Kind.IsTopic() || !wireOf(s.msg).Resent {
 		return nil, nil, nil
 	}
-	stored, fewest, reached := ms.storedCopies(s.shared)
+	stored, fewest, reached := d.storedCopies(s.shared)
 	if stored == nil {
 		return nil, nil, nil
 	}
@@ -298,13 +298,13 @@ func (ms *master) unserved(s *outgoing) (stored *broker.Producer, boxes []*mailb
 }
 
 // storedCopies returns the keys and hops of the stored copy with the fewest hops, or nil, and the widest reach of all copies.
-func (ms *master) storedCopies(k *sharedKeys) (stored *broker.Producer, fewest int, widest topicReach) {
-	if !ms.storedBefore(k.common) && !ms.hasStored(&k.plain) {
+func (d *duplicates) storedCopies(k *sharedKeys) (stored *broker.Producer, fewest int, widest topicReach) {
+	if !d.storedBefore(k.common) && !d.hasStored(&k.plain) {
 		return nil, 0, reachedNone
 	}
 	for hops := 0; hops < maxMergedHops && widest != reachedDurable; hops++ {
 		for reached := widest; reached <= reachedDurable; reached++ {
-			if p := k.after(ms, hops, reached); ms.hasStored(&p) {
+			if p := k.after(d, hops, reached); d.hasStored(&p) {
 				if widest = reached; stored == nil {
 					stored, fewest = new(p), hops
 				}
@@ -347,8 +347,8 @@ func family(key string) string {
 }
 
 // storedBefore reports whether the store has the unseparated keys of a forwarded message from any sender.
-func (ms *master) storedBefore(p broker.Producer) bool {
-	return ms.hasStored(&p) || ms.cfg.Store.HasVariant(family(p.Name), p.Sequence, family(p.ID))
+func (d *duplicates) storedBefore(p broker.Producer) bool {
+	return d.hasStored(&p) || d.master.cfg.Store.HasVariant(family(p.Name), p.Sequence, family(p.ID))
 }
 
 // mayDiscard reports whether the user has a permission to remove the messages that are sent to a destination.
@@ -370,7 +370,7 @@ func (c *localConn) mayDiscardAt(d message.Destination) bool {
 // mayDiscardCopies is mayDiscardAt for all destinations that the rules lead to. It covers the future consumer queues
 // of virtual topics, so that a resend has the same keys.
 func (c *localConn) mayDiscardCopies(d message.Destination) bool {
-	rt, virtual, err := c.master.planRoute("send", d)
+	rt, virtual, err := c.master.router.planRoute("send", d)
 	return err == nil && !slices.ContainsFunc(rt.legs, func(l leg) bool { return !c.mayDiscardAt(l.to) }) &&
 		!slices.ContainsFunc(virtual, func(v *policy.VirtualTopic) bool {
 			return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.QueuesOf(v.Name)})

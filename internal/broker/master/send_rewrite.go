@@ -15,9 +15,9 @@ import (
 )
 
 // withInflateLimit returns a copy of a compressed message that records how large its inflated body may be.
-func (ms *master) withInflateLimit(m *message.Message) *message.Message {
+func withInflateLimit(m *message.Message, limit int) *message.Message {
 	w := *m.Wire
-	w.InflateLimit = ms.cfg.Limits.InflatedSize
+	w.InflateLimit = limit
 	return withWire(m, w)
 }
 
@@ -25,7 +25,8 @@ func (ms *master) withInflateLimit(m *message.Message) *message.Message {
 // ActiveMQ's timeStampingBrokerPlugin. A message without a timestamp is not corrected, because its
 // sender disabled timestamps. Neither is a dead letter, or a message from another broker unless
 // Stamp.Network is set. A dead letter that an application sends to an ordinary destination is a new message.
-func (ms *master) stamp(m *message.Message, from *localConn) *message.Message {
+func (rs *ruleSet) stamp(m *message.Message, from *localConn) *message.Message {
+	ms := rs.master
 	dead := isDeadLetter(m) && (from.isTool() || !local(m, from) || ms.isDLQ(m.Destination))
 	c := *m
 	switch ms.cfg.Force {
@@ -40,7 +41,7 @@ func (ms *master) stamp(m *message.Message, from *localConn) *message.Message {
 		}
 	}
 	apply(ms.cfg.Stamp)
-	for _, s := range ms.rules().stampsFor(m.Destination) {
+	for _, s := range rs.stampsFor(m.Destination) {
 		apply(s)
 	}
 	if _, ofMQTT := m.Property(session.ExpiryOf); ofMQTT && c.Expiration-c.Timestamp < m.Expiration-m.Timestamp { // only the sender's own expiry discards it
@@ -109,37 +110,38 @@ func (rs *ruleSet) forcesPersistent(d message.Destination) bool {
 // Java clients and other brokers can therefore detect duplicates of these messages with the same
 // bounded memory as for any other producer.
 type identities struct {
-	once sync.Once
-	name string
-	last atomic.Uint64
+	master *master
+	once   sync.Once
+	name   string
+	last   atomic.Uint64
 }
 
 // next returns a number that this master has not used before.
-func (ids *identities) next(ms *master) string {
-	ids.once.Do(func() { ids.name = ms.name("") })
+func (ids *identities) next() string {
+	ids.once.Do(func() { ids.name = ids.master.name("") })
 	return strconv.FormatUint(ids.last.Add(1), 10)
 }
 
 // repeatID returns a new message id for one delivery of a repeating scheduled message. Each such id
 // has its own producer part, because ActiveMQ's auditNetworkProducers requires the messages of one
 // producer to arrive in order.
-func (ms *master) repeatID() string {
-	n := ms.identities.next(ms)
-	return "ID:" + ms.identities.name + ":" + n + ":1:1:1"
+func (ids *identities) repeatID() string {
+	n := ids.next()
+	return "ID:" + ids.name + ":" + n + ":1:1:1"
 }
 
 // asCopy returns m with a new identity and the same JMSMessageID. Call it whenever the broker
 // enqueues a message that was enqueued before. Otherwise a Java client or the next broker discards
 // the copy as a duplicate. The identity is stored in the header, so it survives a failover.
-func (ms *master) asCopy(m *message.Message) *message.Message {
-	n := ms.identities.next(ms)
-	return m.WithIdentity(message.CopyPrefix + ms.identities.name + ":1:1:" + n)
+func (ids *identities) asCopy(m *message.Message) *message.Message {
+	n := ids.next()
+	return m.WithIdentity(message.CopyPrefix + ids.name + ":1:1:" + n)
 }
 
 // storedAsCopy is asCopy for a stored message that returns to box, and also returns the new header.
 // A message whose header has no space for an identity stays as it is.
-func (ms *master) storedAsCopy(m *message.Message, header []byte, box *mailbox) (*message.Message, []byte) {
-	if c, h := successor(ms.asCopy(m), m, box, box); len(h) <= store.MaxHeader {
+func (ids *identities) storedAsCopy(m *message.Message, header []byte, box *mailbox) (*message.Message, []byte) {
+	if c, h := successor(ids.asCopy(m), m, box, box); len(h) <= store.MaxHeader {
 		return c, h
 	}
 	return m, header

@@ -105,8 +105,8 @@ func TestStamp(t *testing.T) {
 		ms := &master{cfg: &Config{Now: func() time.Time { return time.UnixMilli(now) }, Stamp: c.stamp}}
 		ms.cfg.Stamp.On = true
 		m := &message.Message{Timestamp: c.sent, Expiration: c.expires}
-		ms.ruleSet.Store(&ruleSet{})
-		got := ms.stamp(m, nil)
+		rules := &ruleSet{master: ms}
+		got := rules.stamp(m, nil)
 		if got.Timestamp != c.wantSent || got.Expiration != c.wantEx {
 			t.Errorf("%s: sent %d expires %d, want %d and %d", c.name, got.Timestamp, got.Expiration, c.wantSent, c.wantEx)
 		}

@@ -20,8 +20,8 @@ const recoveryPrefix = "recovery "
 // any client can read its notes.
 func (ret *retainedStore) reviseSessions() error {
 	ms := ret.master
-	defer ms.loadJobEndings()
-	key, value := recoveryPrefix+ms.cfg.RecoveryID, fmt.Sprintf("%d,%d", ms.lastJob, ms.now())
+	defer ms.scheduler.ids.loadEndings()
+	key, value := recoveryPrefix+ms.cfg.RecoveryID, fmt.Sprintf("%d,%d", ms.scheduler.ids.lastAtStart, ms.now())
 	if ms.cfg.RecoveryID == "" || ret.state.get(brokerRecords, key) != "" || ms.ctx.Err() != nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (ms *master) precedesRestore(at int64) bool {
 		return false
 	}
 	<-ms.retained.loaded // also closed when the broker stops
-	return ms.hasJobEnding(func(e jobEnding) bool { return at < e.since })
+	return ms.scheduler.ids.hasEnding(func(e jobEnding) bool { return at < e.since })
 }
 
 // queueNumber returns the number of a stored queue in bin ids and message positions. A restored cluster reuses the

@@ -103,7 +103,7 @@ func (d *delivery) Written() {
 func (d *delivery) address(ms *master) {
 	d.Message = withoutRecordedTopics(d.Message)
 	if d.Destination != d.Message.Destination {
-		d.Message, d.AsSent = ms.addressed(d.Destination, d.Message, !d.sub().conn.isTool())
+		d.Message, d.AsSent = ms.router.addressed(d.Destination, d.Message, !d.sub().conn.isTool())
 	}
 }
 

@@ -58,7 +58,7 @@ func (b *mailbox) matcher(sel *selector.Selector) func(*queue.Entry) bool {
 	}
 	return func(e *queue.Entry) bool {
 		m := e.Value.(*message.Message)
-		m, _ = b.shard.master.addressed(b.destination(m), m, true)
+		m, _ = b.shard.master.router.addressed(b.destination(m), m, true)
 		return selectsEntry(sel, &queue.Entry{Value: m, Redelivered: e.Redelivered, Count: e.Count})
 	}
 }

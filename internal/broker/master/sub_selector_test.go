@@ -399,7 +399,7 @@ func TestImportedJobKeepsItsOwner(t *testing.T) {
 	m := &message.Message{Properties: []message.Property{{Name: propOwner, Value: "name"}, {Name: propOwner, Value: "record"}}}
 	simulate(t, "login", func(t *testing.T) {
 		ms := cacheRig(t, SelectorCache{}).connect("a").subscribe(broker.Spec{Destination: topicNamed("t"), DurableName: "s"}).storedMailbox().shard.master
-		ms.markImported(m, schedule.Plan{})
+		ms.scheduler.markImported(m, schedule.Plan{})
 		if name, record := jobOwner(m); name != "name" || record != "record" {
 			t.Errorf("the owner is %q with the record %q", name, record)
 		}

@@ -214,7 +214,7 @@ func TestFailedTransaction(t *testing.T) {
 	if n := r.depth(queueNamed("q")); n != 0 {
 		t.Errorf("%d messages were sent", n)
 	}
-	if n := r.b.current().openTxBytes.Load(); n != 0 {
+	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }

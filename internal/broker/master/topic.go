@@ -222,7 +222,7 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 // publishedIn returns m as the subscribers of the topic d receive it.
 func (ms *master) publishedIn(d message.Destination, m *message.Message) *message.Message {
 	if m.Destination != d {
-		if m = ms.copyIn(d, m); m.Destination != d {
+		if m = ms.router.copyIn(d, m); m.Destination != d {
 			m = m.RoutedTo(d)
 		}
 	}

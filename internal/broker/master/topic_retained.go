@@ -455,7 +455,7 @@ func (ms *master) retains(m *message.Message) bool {
 	if m.Destination.Kind != message.Queue {
 		return m.Destination.Kind == message.Topic
 	}
-	rt, err := ms.plannedRoute(m.Destination)
+	rt, err := ms.router.plannedRoute(m.Destination)
 	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return l.takes(m) })
 }
 

@@ -46,7 +46,7 @@ func (t *tracer) published(to *topic, m *message.Message, from *localConn) {
 }
 
 func (t *tracer) scheduled(m *message.Message, job store.JobID, from *localConn) {
-	t.add(&trace.Record{Step: trace.StepScheduled, Message: m, Place: t.placeNamed(m.Destination), Actor: labelOf(from), Cause: t.master.knownJobID(job)})
+	t.add(&trace.Record{Step: trace.StepScheduled, Message: m, Place: t.placeNamed(m.Destination), Actor: labelOf(from), Cause: t.master.scheduler.ids.formatNow(job)})
 }
 
 func (t *tracer) enqueued(box *mailbox, m *message.Message, seq store.Seq, from *localConn, at int64) {

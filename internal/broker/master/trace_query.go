@@ -96,7 +96,7 @@ func (s *copySearch) jobs(ctx context.Context) (complete bool, err error) {
 			return err == nil, err
 		}
 		for i := range page {
-			if err := s.consider(page[i].Header, trace.StoredCopy{Job: s.master.jobID(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
+			if err := s.consider(page[i].Header, trace.StoredCopy{Job: s.master.scheduler.ids.format(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
 				return false, err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
@@ -116,22 +117,28 @@ func (c *localConn) transactions() []*transaction {
 // ackBytes is the charge for one acknowledgement in an open transaction.
 const ackBytes = 512
 
-func (ms *master) openTxLimit() int64 {
-	return limits.OpenTransactions(ms.cfg.Limits.Transaction, ms.share(limits.TransactionMemory))
+// openTransactions limits the memory of all transactions that have neither ended nor been prepared.
+type openTransactions struct {
+	master *master
+	bytes  atomic.Int64
 }
 
-// Transactions of up to 1/smallTxDivisor of openTxLimit may exceed it by 1/txReserveDivisor together.
+func (o *openTransactions) limit() int64 {
+	return limits.OpenTransactions(o.master.cfg.Limits.Transaction, o.master.share(limits.TransactionMemory))
+}
+
+// Transactions of up to 1/smallTxDivisor of the limit may exceed it by 1/txReserveDivisor together.
 // Otherwise one large transaction would make all others fail.
 const smallTxDivisor, txReserveDivisor = 32, 8
 
-// reserveTxBytes charges bytes to the limit for all open transactions. total is the resulting size of their transaction.
-func (ms *master) reserveTxBytes(op string, bytes, total int64) error {
-	one, limit := ms.cfg.Limits.Transaction, ms.openTxLimit()
+// reserve charges bytes to the limit for all open transactions. total is the resulting size of their transaction.
+func (o *openTransactions) reserve(op string, bytes, total int64) error {
+	one, limit := o.master.cfg.Limits.Transaction, o.limit()
 	if total <= limit/smallTxDivisor {
 		limit += limit / txReserveDivisor
 	}
-	if sum := ms.openTxBytes.Add(bytes); sum > limit {
-		ms.openTxBytes.Add(-bytes)
+	if sum := o.bytes.Add(bytes); sum > limit {
+		o.bytes.Add(-bytes)
 		return broker.Errorf(broker.KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
 			sum, limit, one)
 	}
@@ -144,7 +151,7 @@ func (t *transaction) reserve(op string, bytes int64) error {
 	if one := t.c.master.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
 		return broker.Errorf(broker.KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
 	}
-	return t.c.master.reserveTxBytes(op, bytes, t.bytes+t.held+bytes)
+	return t.c.master.openTxs.reserve(op, bytes, t.bytes+t.held+bytes)
 }
 
 // settle adds the acknowledgements of a to the transaction, and submits o. The shards have already
@@ -180,7 +187,7 @@ func (t *transaction) Fail(err error) {
 	bytes := t.bytes
 	t.sends, t.bytes = nil, 0
 	t.mu.Unlock()
-	t.c.master.openTxBytes.Add(-bytes)
+	t.c.master.openTxs.bytes.Add(-bytes)
 }
 
 // A txWork holds the sends and acknowledgements of a transaction that has ended or is prepared.
@@ -242,7 +249,7 @@ func (t *transaction) Commit(done func(error)) {
 	}
 	disown(c, &c.mu.txs, t)
 	t.forgetBranch()
-	defer c.master.openTxBytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
+	defer c.master.openTxs.bytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
 	var rejected rejections
 	err := g.err
 	if err != nil {
@@ -353,13 +360,13 @@ func (t *transaction) admit(g *txWork) (err error) {
 	for i := range sends {
 		s := &sends[i]
 		if s.scheduled == nil {
-			if err := t.c.master.route(t.c.Ctx, "commit", s, t.c); err != nil {
+			if err := t.c.master.router.findTargets(t.c.Ctx, "commit", s, t.c); err != nil {
 				return err
 			}
 		}
-		t.c.master.avoidUsedNumber(s, true)
+		t.c.master.duplicates.avoidUsedNumber(s, true)
 		copies += s.copyBytes()
-		if err := t.c.master.checkCopies("commit", copies); err != nil { // before the lists of targets fill the memory
+		if err := t.c.master.usage.checkCopies("commit", copies); err != nil { // before the lists of targets fill the memory
 			return err
 		}
 	}
@@ -372,13 +379,13 @@ func (t *transaction) admit(g *txWork) (err error) {
 // avoidUsedNumber gives a message a new identity if an earlier client has used its number. The store learns the number
 // of a prepared message only at its commit, and would then drop that message. Only a transaction looks up the stored
 // numbers, because it cannot repeat one of its sends as op.sendUnchecked does.
-func (ms *master) avoidUsedNumber(s *outgoing, transacted bool) {
+func (d *duplicates) avoidUsedNumber(s *outgoing, transacted bool) {
 	p := &s.producer
 	if p.Name == "" || p.Forwarded {
 		return
 	}
-	if ms.branches.hasMessage(s.msg) || transacted && p.New && ms.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
-		s.producer, s.msg = broker.Producer{}, ms.asCopy(s.msg)
+	if d.master.branches.hasMessage(s.msg) || transacted && p.New && d.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
+		s.producer, s.msg = broker.Producer{}, d.master.identities.asCopy(s.msg)
 	}
 }
 
@@ -482,7 +489,7 @@ func (b *mailbox) restoreRejection(e *queue.Entry) {
 
 func (t *transaction) Rollback(done func(error)) {
 	g, ok := t.take()
-	t.c.master.openTxBytes.Add(-g.bytes - g.held)
+	t.c.master.openTxs.bytes.Add(-g.bytes - g.held)
 	if !ok {
 		t.c.submit(failedOp("rollback", done, broker.Errorf(broker.KindNotFound, "rollback", "the transaction has already ended")))
 		return
@@ -511,7 +518,7 @@ func (t *transaction) abandon() {
 		}
 		t.forgetBranch()
 	}
-	t.c.master.openTxBytes.Add(-g.bytes - g.held)
+	t.c.master.openTxs.bytes.Add(-g.bytes - g.held)
 	for _, a := range g.acks {
 		if a.source.sub.conn.is(t.c) {
 			a.giveBack()

@@ -28,6 +28,8 @@ func stateError(op string, x store.Xid, s store.BranchState) error {
 // branches holds the XA branches that have state in the master's memory. The store has all prepared
 // branches.
 type branches struct {
+	master *master
+
 	mu           sync.Mutex
 	all          map[store.Xid]*branch
 	rollbackOnly map[string]*broker.RollbackOnlySet // by Conn.Sender, so that no user can remove the marks of another
@@ -37,6 +39,8 @@ type branches struct {
 	storedBytes, memory atomic.Int64 // of the prepared branches; see countPrepared
 	messages            sync.Map     // the number of their messages with each preparedKey
 }
+
+func (bs *branches) init(ms *master) { bs.master, bs.all = ms, map[store.Xid]*branch{} }
 
 func preparedKey(m *message.Message) forwardedKey { return digestOf(wireOf(m).Sender+m.Key(), 0) }
 
@@ -276,7 +280,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	}
 	disown(tx.c, &tx.c.mu.txs, tx)
 	ms.branches.set(b, nil, nil)
-	defer ms.openTxBytes.Add(-g.bytes - g.held)
+	defer ms.openTxs.bytes.Add(-g.bytes - g.held)
 	if g.err == nil && len(g.sends)+len(g.acks) == 0 {
 		end(true, nil)
 		return
@@ -296,7 +300,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		err = preparedError(op, x, res, err)
 		switch {
 		case err == nil:
-			ms.countPrepared(ms.cfg.Store.Touches(x), 1)
+			ms.branches.countPrepared(ms.cfg.Store.Touches(x), 1)
 			g.unloadPrepared(ms)
 			g.touched = g.destinations()
 			ms.branches.set(b, tx, &g)
@@ -319,7 +323,7 @@ func (t *transaction) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	if g.err != nil {
 		return nil, g.err
 	}
-	if used, limit := ms.branches.memory.Load(), ms.openTxLimit(); used >= limit {
+	if used, limit := ms.branches.memory.Load(), ms.openTxs.limit(); used >= limit {
 		return nil, broker.Errorf(broker.KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d: commit them or roll them back", used, limit)
 	}
 	for i := range g.sends {
@@ -522,7 +526,7 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 			return err
 		}
 		ended := make(chan error, 1)
-		ms.endPrepared(op, claimed, xaDecision{commit: commit, operator: true}, func(err error) { ended <- err })
+		ms.branches.endPrepared(op, claimed, xaDecision{commit: commit, operator: true}, func(err error) { ended <- err })
 		select {
 		case err := <-ended:
 			return err
@@ -583,18 +587,19 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		}
 		return
 	}
-	c.master.endPrepared(op, b, v, done)
+	c.master.branches.endPrepared(op, b, v, done)
 }
 
 // endPrepared ends a prepared branch that the caller has claimed. done is called by the goroutine
 // that applies the log.
-func (ms *master) endPrepared(op string, b *branch, v xaDecision, done func(error)) {
-	tx, prepared := ms.branches.get(b)
+func (bs *branches) endPrepared(op string, b *branch, v xaDecision, done func(error)) {
+	ms := bs.master
+	tx, prepared := bs.get(b)
 	touches := ms.cfg.Store.Touches(b.xid)
 	if prepared == nil && touches == nil {
 		s := ms.cfg.Store.Branch(b.xid).State
 		if s != store.BranchPrepared {
-			ms.branches.release(b)
+			bs.release(b)
 			done(v.result(op, b.xid, s))
 			return
 		}
@@ -610,7 +615,7 @@ func (ms *master) endPrepared(op string, b *branch, v xaDecision, done func(erro
 		inFlight = copyBytesOf(touches)
 	}
 	if inFlight > 0 && ms.admission.acquire(ms.ctx, inFlight) != nil {
-		ms.branches.release(b)
+		bs.release(b)
 		done(&broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"})
 		return
 	}
@@ -620,7 +625,7 @@ func (ms *master) endPrepared(op string, b *branch, v xaDecision, done func(erro
 	case v.commit && prepared != nil:
 		sends, err = prepared.reloadPrepared(ms, touches)
 	case v.commit:
-		sends, err = ms.recoverSends(op, b.xid, touches)
+		sends, err = bs.recoverSends(op, b.xid, touches)
 	}
 	if err == nil {
 		err = ms.checkGrowth(op, sends)
@@ -633,11 +638,11 @@ func (ms *master) endPrepared(op string, b *branch, v xaDecision, done func(erro
 	var late lateCopies
 	if err == nil {
 		defer ms.registry.enterEpoch(sends).leave()
-		late, err = ms.findLateCopies(op, sends, tx, touches)
+		late, err = bs.findLateCopies(op, sends, tx, touches)
 	}
 	if err != nil {
 		ms.admission.release(inFlight)
-		ms.branches.release(b)
+		bs.release(b)
 		done(err)
 		return
 	}
@@ -653,13 +658,13 @@ func (ms *master) endPrepared(op string, b *branch, v xaDecision, done func(erro
 			n := len(res.Ops) - 1
 			switch out := &res.Ops[n]; out.Code {
 			case store.Done:
-				ms.applyDecision(b, v, touches, sends, res.Ops[:n])
+				bs.applyDecision(b, v, touches, sends, res.Ops[:n])
 			default:
 				err = v.result(op, b.xid, out.Branch)
 			}
 		}
 		ms.admission.release(inFlight)
-		ms.branches.release(b)
+		bs.release(b)
 		done(err)
 	})
 }
@@ -690,24 +695,24 @@ func (v xaDecision) result(op string, x store.Xid, s store.BranchState) error {
 }
 
 // applyDecision applies the effects of the commit or rollback of a prepared branch.
-func (ms *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, sends []outgoing, outs []store.Outcome) {
-	tx, g := ms.branches.get(b)
-	ms.branches.set(b, nil, nil)
-	if ms.countPrepared(touches, -1); g != nil {
-		ms.branches.memory.Add(-g.unlogged)
+func (bs *branches) applyDecision(b *branch, v xaDecision, touches []store.Touch, sends []outgoing, outs []store.Outcome) {
+	tx, g := bs.get(b)
+	bs.set(b, nil, nil)
+	if bs.countPrepared(touches, -1); g != nil {
+		bs.memory.Add(-g.unlogged)
 	}
 	if !v.operator { // an operator's decision may have failed after recordUses
-		ms.retained.state.set(brokerRecords, endedBranchKey(b.xid), "")
-		for _, user := range ms.reusers(b.xid) { // the id is free, but the new branch lacks its refused work
-			ms.branches.markRollbackOnly(user, b.xid)
+		bs.master.retained.state.set(brokerRecords, endedBranchKey(b.xid), "")
+		for _, user := range bs.reusers(b.xid) { // the id is free, but the new branch lacks its refused work
+			bs.markRollbackOnly(user, b.xid)
 		}
 	}
-	ms.setReusers(b.xid, nil)
+	bs.setReusers(b.xid, nil)
 	switch {
 	case g == nil && v.commit:
-		ms.commitRecovered(touches, sends, outs)
+		bs.commitRecovered(touches, sends, outs)
 	case g == nil:
-		ms.rollBackRecovered(touches)
+		bs.rollBackRecovered(touches)
 	case v.commit:
 		// The error is ignored: a message for a durable subscription that was deleted in the
 		// meantime is correctly dropped. A queue cannot be deleted while a branch sends to it.

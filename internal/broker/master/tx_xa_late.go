@@ -18,7 +18,8 @@ type lateCopy struct {
 }
 
 // findLateCopies also sets outgoing.late in the sends. tx is nil for a recovered branch, whose sends match its touches.
-func (ms *master) findLateCopies(op string, sends []outgoing, tx *transaction, touches []store.Touch) (all lateCopies, err error) {
+func (bs *branches) findLateCopies(op string, sends []outgoing, tx *transaction, touches []store.Touch) (all lateCopies, err error) {
+	ms := bs.master
 	var headers int64
 	for i := range sends {
 		s := &sends[i]
@@ -39,7 +40,7 @@ func (ms *master) findLateCopies(op string, sends []outgoing, tx *transaction, t
 		}
 		c.send = outgoing{msg: s.msg, boxes: s.late, stored: len(s.late)}
 		headers += c.send.copyBytes()
-		if err := cmp.Or(ms.checkCopies(op, c.send.copyBytes()), ms.checkCopies(op, headers)); err != nil {
+		if err := cmp.Or(ms.usage.checkCopies(op, c.send.copyBytes()), ms.usage.checkCopies(op, headers)); err != nil {
 			last := s.late[len(s.late)-1].durable
 			err = &broker.Error{Kind: broker.KindResourceLimit, Op: op, Err: err, Detail: fmt.Sprintf("%d durable subscriptions are newer than the prepare, such as %s of client %s, and "+
 				"deleting some of them allows the commit", len(s.late), broker.Clip(last.Name), broker.Clip(last.Client))}

@@ -23,14 +23,14 @@ func (s *outgoing) needsVolatileTarget() bool {
 	return s.prepared() && s.hasUnstoredTargets()
 }
 
-// recoverBranches gives the sends of the prepared branches their space and their lanes.
-func (ms *master) recoverBranches() {
-	for _, b := range ms.cfg.Store.Branches() {
-		touches := ms.cfg.Store.Touches(b.Xid)
-		ms.countPrepared(touches, 1)
+// recoverAll gives the sends of the prepared branches their space and their lanes.
+func (bs *branches) recoverAll() {
+	for _, b := range bs.master.cfg.Store.Branches() {
+		touches := bs.master.cfg.Store.Touches(b.Xid)
+		bs.countPrepared(touches, 1)
 		for _, t := range touches {
 			for _, to := range t.Targets {
-				if box := ms.boxOf(to.Queue); box != nil && to.Lane != 0 {
+				if box := bs.master.boxOf(to.Queue); box != nil && to.Lane != 0 {
 					box.keepLane(uint8(to.Lane))
 				}
 			}
@@ -41,7 +41,8 @@ func (ms *master) recoverBranches() {
 // recoverSends rebuilds the sends of a recovered branch with their volatile targets. The result has one
 // element for each touch. Its msg is nil for a removal or an unreadable header. It fails if a later commit may be able
 // to read a body.
-func (ms *master) recoverSends(op string, xid store.Xid, touches []store.Touch) ([]outgoing, error) {
+func (bs *branches) recoverSends(op string, xid store.Xid, touches []store.Touch) ([]outgoing, error) {
+	ms := bs.master
 	var failed uint32 // the header is stored already, so only a count can flag the message
 	if ms.precedesRestore(ms.cfg.Store.Branch(xid).Wall) {
 		failed = 1
@@ -62,7 +63,7 @@ func (ms *master) recoverSends(op string, xid store.Xid, touches []store.Touch) 
 				sends[i].scheduled = &scheduledSend{due: t.Due}
 			} else if slices.Contains(t.Targets, volatileTarget) {
 				if m.Body, err = ms.cfg.Store.PreparedBody(t); err == nil {
-					ms.routeRecovered(op, &sends[i])
+					bs.routeRecovered(op, &sends[i])
 				} else if !errors.Is(err, store.ErrLost) {
 					return nil, &broker.Error{Kind: broker.KindInternal, Op: op, Detail: "cannot read message " + m.ID, Err: err}
 				}
@@ -76,15 +77,16 @@ func (ms *master) recoverSends(op string, xid store.Xid, touches []store.Touch) 
 }
 
 // routeRecovered finds the topics and temporary queues of a recovered send that has its body.
-func (ms *master) routeRecovered(op string, s *outgoing) {
+func (bs *branches) routeRecovered(op string, s *outgoing) {
+	ms := bs.master
 	s.missing, s.epoch = 0, ms.registry.epoch.Load()
 	all, _ := s.msg.Destination.Split() // the send has checked the list
 	all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTemp() })
-	for _, name := range ms.reachedTopics(s.msg) {
+	for _, name := range ms.router.reachedTopics(s.msg) {
 		all = append(all, message.Topics(name))
 	}
 	rt := &route{rules: ms.rules()}
-	b, from := router{master: ms, rt: rt}, ms.senderOf(s.msg)
+	b, from := routeBuilder{master: ms, rt: rt}, ms.senderOf(s.msg)
 	for _, d := range all {
 		l := leg{to: d, from: ms.publishedIn(d, s.msg).Original}
 		if b.add(ms.ctx, op, l, ms.scheduler.c) != nil {
@@ -116,24 +118,24 @@ func (ms *master) senderOf(m *message.Message) *localConn {
 // commitRecovered updates the master's state after the commit of a recovered branch. It passes the
 // result of recoverSends to publish, like any other committed send. The queues, the scheduler, the index
 // of retained messages and the statistics therefore need no special code for recovered branches.
-func (ms *master) commitRecovered(touches []store.Touch, sends []outgoing, outs []store.Outcome) {
+func (bs *branches) commitRecovered(touches []store.Touch, sends []outgoing, outs []store.Outcome) {
 	for i := range touches {
 		switch t, s, out := &touches[i], &sends[i], outs[i]; {
 		case t.Header == nil && out.Code == store.Done:
-			ms.consumedByRecovered(t, &out)
+			bs.consumedByRecovered(t, &out)
 		case s.msg != nil:
-			ms.addStoredTargets(s, t, &out)
-			_ = ms.senderOf(s.msg).publish(s, &out) // an error means that all targets have been deleted
+			bs.addStoredTargets(s, t, &out)
+			_ = bs.master.senderOf(s.msg).publish(s, &out) // an error means that all targets have been deleted
 		}
 	}
 }
 
 // addStoredTargets adds the targets that still exist to a recovered send, and changes out.Seqs to match.
-func (ms *master) addStoredTargets(s *outgoing, t *store.Touch, out *store.Outcome) {
+func (bs *branches) addStoredTargets(s *outgoing, t *store.Touch, out *store.Outcome) {
 	var boxes []*mailbox
 	var seqs []store.Seq
 	for i, seq := range out.Seqs {
-		if box := ms.targetOf(t.Targets[i].Queue); box != nil {
+		if box := bs.targetOf(t.Targets[i].Queue); box != nil {
 			boxes, seqs, s.lanes = append(boxes, box), append(seqs, seq), append(s.lanes, uint8(t.Targets[i].Lane))
 		}
 	}
@@ -141,7 +143,8 @@ func (ms *master) addStoredTargets(s *outgoing, t *store.Touch, out *store.Outco
 }
 
 // targetOf is boxOf, but it also finds the mailbox of the retained messages.
-func (ms *master) targetOf(id store.QueueID) *mailbox {
+func (bs *branches) targetOf(id store.QueueID) *mailbox {
+	ms := bs.master
 	ms.retained.mu.Lock()
 	box := ms.retained.box
 	ms.retained.mu.Unlock()
@@ -154,20 +157,20 @@ func (ms *master) targetOf(id store.QueueID) *mailbox {
 // consumedByRecovered counts a message that a recovered branch has removed, and wakes the producers
 // that wait for space in its queue. The queue's machine needs no update, because it never loaded
 // the message while the branch had it locked.
-func (ms *master) consumedByRecovered(t *store.Touch, out *store.Outcome) {
-	if box := ms.boxOf(t.Queue); box != nil {
+func (bs *branches) consumedByRecovered(t *store.Touch, out *store.Outcome) {
+	if box := bs.master.boxOf(t.Queue); box != nil {
 		e := &queue.Entry{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}
 		(&exit{box: box, reason: ledger.Acknowledged, entry: e}).applied(out)
-		ms.retained.state.set(box.id, delayKey(e.Place), "")
+		bs.master.retained.state.set(box.id, delayKey(e.Place), "")
 		box.stats.dequeued.Add(1)
 		box.gate.open()
 	}
 }
 
 // rollBackRecovered makes the messages that a recovered branch had locked available again.
-func (ms *master) rollBackRecovered(touches []store.Touch) {
+func (bs *branches) rollBackRecovered(touches []store.Touch) {
 	for _, t := range touches {
-		box := ms.boxOf(t.Queue)
+		box := bs.master.boxOf(t.Queue)
 		if box == nil {
 			continue
 		}

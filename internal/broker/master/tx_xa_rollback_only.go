@@ -59,20 +59,20 @@ func reusedBranchKey(x store.Xid) string { return endedBranchKey(x) + "/reused" 
 
 // reusers returns the users, by Conn.Sender, whose new work was refused because a prepared branch has its id. Their
 // prepare, one-phase commit and next rollback refer to that work. The caller has claimed the branch.
-func (ms *master) reusers(x store.Xid) (users []string) {
-	for _, text := range strings.Split(ms.retained.state.get(brokerRecords, reusedBranchKey(x)), ";")[1:] {
+func (bs *branches) reusers(x store.Xid) (users []string) {
+	for _, text := range strings.Split(bs.master.retained.state.get(brokerRecords, reusedBranchKey(x)), ";")[1:] {
 		user, _ := hex.DecodeString(text) // setReusers has encoded it
 		users = append(users, string(user))
 	}
 	return users
 }
 
-func (ms *master) setReusers(x store.Xid, users []string) {
+func (bs *branches) setReusers(x store.Xid, users []string) {
 	var record []byte
 	for _, user := range users {
 		record = hex.AppendEncode(append(record, ';'), []byte(user))
 	}
-	ms.retained.state.set(brokerRecords, reusedBranchKey(x), string(record))
+	bs.master.retained.state.set(brokerRecords, reusedBranchKey(x), string(record))
 }
 
 // hasReused reports whether the user is among the reusers of a branch.
@@ -83,7 +83,7 @@ func (c *localConn) hasReused(b *branch) (bool, error) {
 	if _, prepared := c.master.branches.get(b); prepared == nil && !c.master.retained.state.awaitLoaded() {
 		return false, broker.NotServing()
 	}
-	return slices.Contains(c.master.reusers(b.xid), c.Sender()), nil
+	return slices.Contains(c.master.branches.reusers(b.xid), c.Sender()), nil
 }
 
 // setReused adds the user to the reusers of a branch or removes the user, and waits until the log has the change.
@@ -91,11 +91,11 @@ func (c *localConn) setReused(op string, x store.Xid, reused bool) error {
 	if !c.master.retained.state.awaitLoaded() {
 		return broker.NotServing()
 	}
-	users := slices.DeleteFunc(c.master.reusers(x), func(user string) bool { return user == c.Sender() })
+	users := slices.DeleteFunc(c.master.branches.reusers(x), func(user string) bool { return user == c.Sender() })
 	if reused {
 		users = append(users, c.Sender())
 	}
-	c.master.setReusers(x, users)
+	c.master.branches.setReusers(x, users)
 	return c.master.retained.state.sync(op)
 }
 

@@ -126,7 +126,7 @@ func (ms *master) topicsNeededBy(p *broker.Principal, d message.Destination) (na
 	if p == nil || p.Guard.Permissions == nil {
 		return nil
 	}
-	rt, err := ms.plannedRoute(ms.dotted(d))
+	rt, err := ms.router.plannedRoute(ms.dotted(d))
 	if err != nil {
 		return nil // the publication reports the error
 	}
