@@ -131,12 +131,12 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	if strings.Contains(want.Topic, "?consumer.") {
 		return broker.Errorf(broker.KindInvalidArgument, op, "the topic %q has options, which belong to a consumer: remove them", broker.Clip(want.Topic))
 	}
-	ms.creating.Lock()
-	defer ms.creating.Unlock()
+	ms.durables.creating.Lock()
+	defer ms.durables.creating.Unlock()
 	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
 		return broker.Errorf(broker.KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
 	}
-	if err := ms.checkSessionName(op, &want); err != nil {
+	if err := ms.sessions.checkName(op, &want); err != nil {
 		return err
 	}
 	return ms.openDurable(ctx, want)

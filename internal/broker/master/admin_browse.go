@@ -582,7 +582,7 @@ func (z *bulkOp) plan(ctx context.Context, m *Seen) (cause string) {
 func (ms *master) queueOrStandIn(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	if ReviewOf(ctx).DryRun && d.Kind == message.Queue {
 		if _, err := ms.lookupQueue(op, d.Name); err != nil {
-			return ms.standIn(d, nil), ms.checkSessionQueue(op, d, by)
+			return ms.standIn(d, nil), ms.sessions.checkQueue(op, d, by)
 		}
 	}
 	return ms.queueFor(ctx, op, d, by)

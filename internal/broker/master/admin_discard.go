@@ -219,7 +219,7 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	if err != nil {
 		return err
 	}
-	return ms.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ledger.Deleted})
+	return ms.durables.drop(ctx, "unsubscribe", exit{box: box, reason: ledger.Deleted})
 }
 
 // discardVia is the path of every request whose messages belong in the bin. It refuses the request

@@ -99,7 +99,7 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		if on.expiresUnseen() && !box.discardsAsExpired(m) && !review.Force {
 			return on, expiredError(op, to, review.forceHint("moves it all the same"))
 		}
-		ms.keepSubscriptions(ctx, on.recipients)
+		ms.durables.keepAll(ctx, on.recipients)
 		return on, nil
 	}})
 }
@@ -198,14 +198,14 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			if sub.hides(back.msg) {
 				return nil, broker.Errorf(broker.KindInvalidDestination, op, "the subscription %q skips names with $, such as %s: move the message to one of its other topics", sub.durable.Name, m.Original)
 			}
-			return back, cmp.Or(checkVerified(op, m, true), ms.checkNotEnding(ctx, op, sub.durable, sub))
+			return back, cmp.Or(checkVerified(op, m, true), ms.durables.checkNotEnding(ctx, op, sub.durable, sub))
 		}
 		if !unrouted && !m.Original.Kind.IsTopic() && ms.isTarget(m.Original) {
 			rt, err := ms.router.plannedRoute(m.Original)
 			if err := checkVerified(op, m, err != nil || len(rt.legs) > 1); err != nil {
 				return nil, err
 			}
-			q, err := ms.originalQueue(ctx, op, m.Original)
+			q, err := ms.sessions.originalQueue(ctx, op, m.Original)
 			if back.boxes = []*mailbox{q}; err == nil && q.hasOnlyRemoteConsumers() { // they may be at an earlier broker
 				back.msg = back.msg.Without(message.BrokerPath)
 			}
@@ -219,7 +219,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if !unrouted && !m.Original.Kind.IsTopic() { // the queue only forwards now, perhaps to recipients that have had a copy
 			back.flagResent()
 		}
-		if back.retain = unrouted && ms.retains(back.msg); back.retain {
+		if back.retain = unrouted && ms.retained.retains(back.msg); back.retain {
 			back.msg = back.msg.Without(broker.PropRetain)
 		}
 		if err := ms.router.findTargets(ctx, op, back, ms.scheduler.c); err != nil {
@@ -236,7 +236,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if err := checkKept(op, back); err != nil {
 			return nil, err
 		}
-		ms.keepSubscriptions(ctx, back.recipients)
+		ms.durables.keepAll(ctx, back.recipients)
 		return back, nil
 	}})
 }

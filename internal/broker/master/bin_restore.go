@@ -85,7 +85,7 @@ func (ms *master) restoreTarget(ctx context.Context, op string, q *store.QueueIn
 	}
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
 	_, err := ms.lookupQueue(op, q.Name)
-	box, failed := ms.originalQueue(ctx, op, d)
+	box, failed := ms.sessions.originalQueue(ctx, op, d)
 	if failed != nil || ReviewOf(ctx).DryRun {
 		return box, failed
 	}
@@ -114,10 +114,10 @@ func (ms *master) restoreDurable(ctx context.Context, op string, want store.Subs
 			key.name, box, backfilling = want.Name, nil, false
 		}
 	}
-	if box == nil && ms.conflictingDurable(&want) != nil {
+	if box == nil && ms.durables.conflicting(&want) != nil {
 		return nil, broker.Errorf(broker.KindInUse, op, "a shared and an unshared subscription cannot both have the name %q: delete the other one first", want.Name)
 	}
-	if err := ms.checkNotEnding(ctx, op, &want, box); err != nil {
+	if err := ms.durables.checkNotEnding(ctx, op, &want, box); err != nil {
 		return nil, err
 	}
 	if box == nil && ReviewOf(ctx).DryRun {
@@ -126,7 +126,7 @@ func (ms *master) restoreDurable(ctx context.Context, op string, want store.Subs
 	if box == nil {
 		var b store.Batch
 		b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-		if _, err := ms.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { ms.createdDurable(out, err, want, charge{}, nil) }); err != nil {
+		if _, err := ms.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { ms.durables.created(out, err, want, charge{}, nil) }); err != nil {
 			return nil, err
 		}
 		if strings.HasPrefix(want.Name, bridgePrefix) {

@@ -21,7 +21,7 @@ func (c *localConn) Create(d message.Destination) error {
 		return err
 	}
 	if c.migrates() {
-		if err := c.master.checkClientFinds(op, d); err != nil {
+		if err := c.master.sessions.checkClientFinds(op, d); err != nil {
 			return err
 		}
 	}
@@ -78,7 +78,7 @@ func (ms *master) createDestinations(all []message.Destination) {
 		switch {
 		case err != nil:
 		case d.Kind == message.Topic:
-			err = ms.declareTopic(op, d)
+			err = ms.registry.declareTopic(op, d)
 		case d.Kind == message.Queue:
 			_, err = ms.queue(ms.ctx, op, d)
 		default:
@@ -546,7 +546,7 @@ func (ms *master) currentTopic(t *topic) *topic {
 	if !t.lastUse.ended() {
 		return t
 	}
-	if next, err := ms.topic("send", t.dest); err == nil {
+	if next, err := ms.registry.topic("send", t.dest); err == nil {
 		return next
 	}
 	return t
@@ -601,7 +601,7 @@ func (ms *master) forgetTopic(op, name string) error {
 // collectDurable deletes a durable subscription that was offline for too long.
 func (ms *master) collectDurable(b *mailbox) {
 	const op = "delete idle subscription"
-	err := ms.dropDurable(ms.ctx, op, exit{box: b, reason: ledger.SubscriptionExpired})
+	err := ms.durables.drop(ms.ctx, op, exit{box: b, reason: ledger.SubscriptionExpired})
 	switch {
 	case err == nil:
 		ms.cfg.Logger.Info(fmt.Sprintf("Destroying durable subscriber due to inactivity: %s, %s", b.durable.Client, b.durable.Name),

@@ -19,6 +19,7 @@ import (
 
 // A registry indexes the destinations by name.
 type registry struct {
+	master   *master
 	declared chan struct{} // closed when the configured destinations exist; nil if none are configured
 
 	stored    storedTopics
@@ -64,6 +65,7 @@ type subscriber struct{ client, name string }
 
 // load creates a mailbox for each queue and durable subscription in the store.
 func (d *registry) load(ms *master) {
+	d.master = ms
 	d.seed = maphash.MakeSeed()
 	d.stored = storedTopics{master: ms, restored: make(chan struct{})}
 	d.epoch.Store(new(routeEpoch))
@@ -164,9 +166,9 @@ func (ms *master) addDurable(id store.QueueID, name string, sub *store.Subscript
 		t := reg.topics[b.dest.Name]
 		if t == nil {
 			if taken.weight > 0 { // a client has just subscribed
-				ms.limitUnusedTopics(b.dest)
+				ms.registry.limitUnusedTopics(b.dest)
 			}
-			t = ms.addTopic(b.dest, reg.resources.force(destinationCharge("", b.dest)))
+			t = ms.registry.addTopic(b.dest, reg.resources.force(destinationCharge("", b.dest)))
 		}
 		b.topicLedger = &t.ledger
 	}
@@ -357,7 +359,7 @@ func (d *registry) endCreate(name string) {
 
 func (ms *master) createQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	defer ms.registry.endCreate(d.Name)
-	if err := ms.checkSessionQueue(op, d, by); err != nil {
+	if err := ms.sessions.checkQueue(op, d, by); err != nil {
 		return nil, err
 	}
 	b, taken, err := ms.admitQueue(op, d, by)

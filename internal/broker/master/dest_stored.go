@@ -40,7 +40,7 @@ func (s *storedTopics) restore() {
 		d := message.Destination{Kind: message.Topic, Name: strings.TrimPrefix(rec.key, topicKeyPrefix)}
 		t := reg.topics[d.Name]
 		if t == nil {
-			t = ms.addTopic(d, reg.resources.force(destinationCharge("", d)))
+			t = ms.registry.addTopic(d, reg.resources.force(destinationCharge("", d)))
 			reg.eviction.restored += topicWeight(d)
 		}
 		if user, err := url.QueryUnescape(rec.value[1:]); err == nil && user != "" {
@@ -119,7 +119,7 @@ func (s *storedTopics) sync(op string) error {
 // declare creates a topic for an operator.
 func (s *storedTopics) declare(op string, d message.Destination) error {
 	<-s.restored
-	if err := s.master.declareTopic(op, d); err != nil {
+	if err := s.master.registry.declareTopic(op, d); err != nil {
 		return err
 	}
 	reg := &s.master.registry

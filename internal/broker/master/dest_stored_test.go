@@ -120,7 +120,7 @@ func (r *rig) evictTopics() {
 	m := r.b.current()
 	m.registry.mu.Lock()
 	defer m.registry.mu.Unlock()
-	m.evictIdleTopics()
+	m.registry.evictIdleTopics()
 }
 
 // A will keeps its topics only for a user who could not create them again, and only up to a limit.

@@ -161,7 +161,7 @@ func (c *localConn) mayOwnTemp(d message.Destination, had bool) error {
 // addTempLocked registers a temporary destination, and returns its *mailbox or *topic.
 func (ms *master) addTempLocked(d message.Destination, owner *localConn, taken charge) any {
 	if d.Kind == message.TempTopic {
-		t := ms.newTopic(d)
+		t := ms.registry.newTopic(d)
 		t.owner, t.charge = ownedBy(owner), taken
 		ms.registry.temps[d] = t
 		return t

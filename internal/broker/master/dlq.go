@@ -563,7 +563,7 @@ func (ms *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, 
 	d := letter.Destination
 	g.epoch = ms.registry.epoch.Load()
 	if d.Kind.IsTopic() {
-		g.topic, err = ms.topic(createDLQOp, d)
+		g.topic, err = ms.registry.topic(createDLQOp, d)
 	} else {
 		g.boxes = make([]*mailbox, 1)
 		g.boxes[0], err = ms.queueFor(ms.ctx, createDLQOp, d, ms.deadLetterCreator(letter))

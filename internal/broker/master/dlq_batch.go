@@ -115,7 +115,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 	}
 	if b.to.epoch.ended() && len(b.stored()) == len(b.to.boxes) {
 		omitted := func(box *mailbox) bool { return !b.to.epoch.precedes(box) } // to prevent a cycle; see forward
-		b.to.boxes = slices.Concat(b.to.boxes, slices.DeleteFunc(s.master.lateSubscriptions(b.letter, topics, b.to.boxes, nil), omitted))
+		b.to.boxes = slices.Concat(b.to.boxes, slices.DeleteFunc(s.master.durables.missingFrom(b.letter, topics, b.to.boxes, nil), omitted))
 	}
 	n := len(g.waiting)
 	if g.addRouted(s, b); len(g.waiting) > n {
@@ -667,7 +667,7 @@ func (ms *master) lookupDLQ(d message.Destination) (dlqTarget, bool) {
 		return dlqTarget{}, false
 	}
 	if d.Kind.IsTopic() {
-		t, err := ms.topic(createDLQOp, d)
+		t, err := ms.registry.topic(createDLQOp, d)
 		if err != nil || rules.declaring() {
 			return dlqTarget{}, false
 		}

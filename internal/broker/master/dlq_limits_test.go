@@ -76,7 +76,7 @@ func TestDeadLetterQueuesWithoutACountedSourceAreBounded(t *testing.T) {
 			o.subscribe(broker.Spec{Destination: topicNamed("DLT.>"), DurableName: "s"})
 			for i := range 5 {
 				d := topicNamed(fmt.Sprint("DLT.", i))
-				_, err := r.b.current().topic(createDLQOp, d)
+				_, err := r.b.current().registry.topic(createDLQOp, d)
 				r.must(err)
 				o.send(persistent(d, "x"), nil)
 			}

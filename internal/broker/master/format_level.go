@@ -27,7 +27,7 @@ func (ms *master) raiseFormatLevel() error {
 			ms.cfg.Logger.Warn(handoverDiscarded, "error", "another node was master in the meantime")
 			b.DeleteQueue(q.ID)
 		case isMarker(&q) && !strings.HasPrefix(q.Name, markerPrefix(st.PreviousTermIndex())):
-			if sub, ok := ms.markedBy(&q); ok { // it stays, because a master may have confirmed it
+			if sub, ok := ms.durables.markedBy(&q); ok { // it stays, because a master may have confirmed it
 				ms.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", sub.Subscription.Client, "subscription", sub.Subscription.Name)
 			}
 			b.DeleteQueue(q.ID)

@@ -68,7 +68,7 @@ func (f *backfill) start(box *mailbox) {
 		if box.backfillErr = f.newJoin(f.sources()).run(); box.backfillErr == nil {
 			return
 		}
-		if err := ms.dropDurable(ms.ctx, "subscribe", exit{box: box, reason: ledger.Unsubscribed, actor: f.sub.conn.label}); err != nil && !box.removed.Load() {
+		if err := ms.durables.drop(ms.ctx, "subscribe", exit{box: box, reason: ledger.Unsubscribed, actor: f.sub.conn.label}); err != nil && !box.removed.Load() {
 			ms.logFailure(err, "Cannot delete a refused durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 			return // it stays out of the routes, and the client's next request replaces it
 		}

@@ -26,7 +26,7 @@ func (s *subscription) joinWithRetained(d message.Destination, earlier []message
 	ms.countCreators()
 	var t *topic
 	if !s.conn.virtualTopics().watches(d) {
-		if t, err = ms.topicFor("subscribe", d, s.creator()); err != nil {
+		if t, err = ms.registry.topicFor("subscribe", d, s.creator()); err != nil {
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (s *subscription) joinTopic(d message.Destination) error {
 	switch {
 	case d.Kind == message.Topic:
 		var err error
-		if t, err = ms.topicLocked(op, d, s.creator()); err != nil {
+		if t, err = ms.registry.topicLocked(op, d, s.creator()); err != nil {
 			return err
 		}
 	case t == nil:

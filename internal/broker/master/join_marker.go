@@ -32,20 +32,21 @@ func isMarker(q *store.QueueInfo) bool {
 }
 
 // markedBy returns the subscription that was created with a marker, if there is one.
-func (ms *master) markedBy(marker *store.QueueInfo) (store.QueueInfo, bool) {
-	q, _ := ms.cfg.Store.Queue(marker.ID + 1)
+func (ds *durables) markedBy(marker *store.QueueInfo) (store.QueueInfo, bool) {
+	q, _ := ds.master.cfg.Store.Queue(marker.ID + 1)
 	return q, q.Subscription != nil && q.Name == marker.Subscription.Name
 }
 
 // dropUnfinished deletes the subscriptions whose backfill an earlier master has not finished.
-func (ms *master) dropUnfinished() error {
+func (ds *durables) dropUnfinished() error {
+	ms := ds.master
 	var b store.Batch
 	for _, marker := range ms.cfg.Store.Queues() {
 		if !isMarker(&marker) {
 			continue
 		}
 		b.DeleteQueue(marker.ID)
-		if q, ok := ms.markedBy(&marker); ok {
+		if q, ok := ds.markedBy(&marker); ok {
 			b.DeleteQueue(q.ID)
 		}
 	}

@@ -326,7 +326,7 @@ func (ms *master) chargeDestination(op string, d message.Destination, by creator
 		return rs.take(op, want)
 	}
 	c, err := take()
-	if err != nil && ms.evictIdleTopics() {
+	if err != nil && ms.registry.evictIdleTopics() {
 		return take()
 	}
 	return c, err

@@ -31,6 +31,8 @@ type master struct {
 	wg          sync.WaitGroup
 	shards      []*shard
 	registry    registry
+	durables    durables
+	sessions    sessions
 	router      router
 	admission   admission
 	arrivals    arrivals
@@ -57,7 +59,6 @@ type master struct {
 	edgeGate    edgeGate
 	relays      relays
 	ids         atomic.Uint64 // counter for names that are unique within the term
-	creating    sync.Mutex    // makes the checks of CreateDurable hold until its subscription exists
 	identities  identities
 	duplicates  duplicates
 	accepted    atomic.Uint64 // number of accepted connections
@@ -80,6 +81,7 @@ type master struct {
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
 	ms := &master{broker: b, cfg: cfg, host: b.host, reloaded: make(chan struct{}, 1), began: time.Now()}
+	ms.durables.master, ms.sessions.master = ms, ms
 	rules, err := newRuleSet(ms, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations}, 1)
 	if err != nil {
 		return nil, err
@@ -90,7 +92,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		ms.cancel()
 		return nil, err
 	}
-	if err := ms.dropUnfinished(); err != nil {
+	if err := ms.durables.dropUnfinished(); err != nil {
 		ms.cancel()
 		return nil, err
 	}
@@ -130,7 +132,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.advisor.enqueue(Event{Kind: masterStarted})
 	ms.wg.Go(ms.detachedLoop)
 	ms.wg.Go(ms.gcLoop)
-	ms.wg.Go(ms.sharedCleanupLoop)
+	ms.wg.Go(ms.durables.sharedCleanupLoop)
 	ms.wg.Go(ms.finishJobRestore)
 	ms.wg.Go(ms.binExpiryLoop)
 	ms.wg.Go(ms.auditLoop)

@@ -54,7 +54,7 @@ func (b *routeBuilder) list(ctx context.Context, op string, l leg, from *localCo
 		return
 	}
 	if l.to.Kind == message.Topic {
-		_, _ = b.master.topicFor(op, l.to, from.creator())
+		_, _ = b.master.registry.topicFor(op, l.to, from.creator())
 	} else {
 		_, _ = b.master.queueFor(ctx, op, l.to, from.creator())
 	}
@@ -78,7 +78,7 @@ func (r *router) listMirrors(queue message.Destination) {
 	rules := r.master.rules()
 	for _, m := range rules.Virtual.Mirrors() {
 		if d := m.Topic(queue); !hasWildcard(queue.Name) && rules.applyTo(queue) && broker.CheckName("create", d) == nil {
-			_, _ = r.master.topic("create", d)
+			_, _ = r.master.registry.topic("create", d)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (b *routeBuilder) add(ctx context.Context, op string, l leg, from *localCon
 // addTopic adds the non-durable subscribers and the durable subscriptions of a topic.
 func (b *routeBuilder) addTopic(op string, l leg, by creator) error {
 	if !b.dryRun {
-		t, err := b.master.topicFor(op, l.to, by)
+		t, err := b.master.registry.topicFor(op, l.to, by)
 		if err != nil {
 			return err
 		}

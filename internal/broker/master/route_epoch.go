@@ -61,9 +61,9 @@ func (h sendHold) delays(topics []topicTarget) bool {
 	return h.released.Err() == nil && slices.ContainsFunc(topics, func(t topicTarget) bool { return reaches(h.topics, t.topic.dest.Name) })
 }
 
-// lateSubscriptions returns the durable subscriptions that select a routed message, but are missing from
+// missingFrom returns the durable subscriptions that select a routed message, but are missing from
 // its targets. It serves the messages that cannot be routed again, and does not block.
-func (ms *master) lateSubscriptions(m *message.Message, topics []topicTarget, targets []*mailbox, from *localConn) (late []*mailbox) {
+func (ds *durables) missingFrom(m *message.Message, topics []topicTarget, targets []*mailbox, from *localConn) (late []*mailbox) {
 	var has map[*mailbox]bool
 	for _, box := range targets {
 		put(&has, box, true)
@@ -73,12 +73,12 @@ func (ms *master) lateSubscriptions(m *message.Message, topics []topicTarget, ta
 		if d.Kind != message.Topic || broker.IsAdvisory(d) {
 			continue
 		}
-		published := sync.OnceValue(func() *message.Message { return ms.publishedIn(d, m) })
-		for _, box := range ms.registry.durablesOf(d.Name) {
+		published := sync.OnceValue(func() *message.Message { return ds.master.publishedIn(d, m) })
+		for _, box := range ds.master.registry.durablesOf(d.Name) {
 			if has[box] {
 				continue
 			}
-			if box.accepts(published(), from) || readsDestination(box.selector) && ms.acceptsOnAnyLeg(box, d, m, from) {
+			if box.accepts(published(), from) || readsDestination(box.selector) && ds.acceptsOnAnyLeg(box, d, m, from) {
 				put(&has, box, true)
 				late = append(late, box)
 			}
@@ -88,8 +88,8 @@ func (ms *master) lateSubscriptions(m *message.Message, topics []topicTarget, ta
 }
 
 // acceptsOnAnyLeg reports whether a subscription accepts m with the headers of one of its ways to a topic.
-func (ms *master) acceptsOnAnyLeg(box *mailbox, topic message.Destination, m *message.Message, from *localConn) bool {
-	rt, err := ms.router.plannedRoute(m.Destination)
+func (ds *durables) acceptsOnAnyLeg(box *mailbox, topic message.Destination, m *message.Message, from *localConn) bool {
+	rt, err := ds.master.router.plannedRoute(m.Destination)
 	accepts := func(l leg) bool { return l.to == topic && l.takes(m) && l.withHeaders(box.accepts)(m, from) }
 	return err == nil && slices.ContainsFunc(rt.toTopics, accepts)
 }

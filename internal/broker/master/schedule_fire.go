@@ -283,7 +283,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		job = c
 	}
 	m = ms.scheduler.occurrenceOf(job, j, plan, now.UnixMilli())
-	retain := ms.retains(m)
+	retain := ms.retained.retains(m)
 	if retain {
 		m = m.Without(broker.PropRetain)
 	}

@@ -183,7 +183,7 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	if c.master.rules().stamped && s.only == nil && !policy.IsMigrationQueue(m.Destination) {
 		m = c.master.rules().stamp(m, c)
 	}
-	if (s.only == nil || m.Destination.Kind == message.Topic) && c.master.retains(m) { // a fixed queue leads to no topic
+	if (s.only == nil || m.Destination.Kind == message.Topic) && c.master.retained.retains(m) { // a fixed queue leads to no topic
 		s.retain, m = true, m.Without(broker.PropRetain)
 	}
 	if m.Wire != nil && m.Wire.Compressed {

@@ -48,7 +48,7 @@ func (f fullBridge) open(info broker.ConnInfo) *client {
 }
 
 func (f fullBridge) pending() uint64 {
-	return f.b.current().recipient(f.sub.Client, f.sub.Name).pending()
+	return f.b.current().registry.recipient(f.sub.Client, f.sub.Name).pending()
 }
 
 func forwardedOver(path string) *message.Message {

@@ -92,7 +92,7 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 	b.repeated = len(change.Targets) > 0 && b.stored(change.Add)
 	for i := range change.Targets {
 		t, stage := &change.Targets[i], b.create
-		if t.From = withSingleTail(c.master.dottedTarget(t.From)); t.Action == session.Leave || t.Action == session.Delete {
+		if t.From = withSingleTail(c.master.sessions.dottedTarget(t.From)); t.Action == session.Leave || t.Action == session.Delete {
 			stage = b.delete
 		}
 		if err := stage(t); broker.EndsConnection(err) {
@@ -111,7 +111,8 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 
 // dottedTarget is dotted for the target of a session. A queue keeps its name if the conversion would split the
 // client id or the QoS, so that its topic no longer feeds it. It then works like a queue from before the plug-in.
-func (ms *master) dottedTarget(d message.Destination) message.Destination {
+func (ss *sessions) dottedTarget(d message.Destination) message.Destination {
+	ms := ss.master
 	converted := ms.dotted(d)
 	consumer, topic, _ := wildcard.CutElements(d.Name, 2)
 	feeds := func(v policy.VirtualTopic) bool { return reaches(v.QueuesOf(ms.dottedTopics(topic)), converted.Name) }
@@ -249,7 +250,8 @@ func (b *mailbox) checkStrategy(topic string, used bool) error {
 	if !ofSessions || strings.Contains(s.Topic, ",") || slices.Contains(strings.Split(b.matchedTopics(), ","), topic) {
 		return nil
 	}
-	if otherStrategy := topic == virtual+s.Topic || s.Topic == virtual+topic; b.pending() == 0 && (!used || !otherStrategy) {
+	otherStrategy := topic == virtual+s.Topic || s.Topic == virtual+topic
+	if b.pending() == 0 && (!used || !otherStrategy) {
 		return nil
 	}
 	return broker.Errorf(broker.KindInUse, "subscribe", "the shared subscription %s reads the topic %s, but the subscription strategy of this connector or the path separator needs %s: use another group or connector, or delete the subscription",
@@ -297,7 +299,7 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *broker.Spec, all [
 	}
 	b.finally(func() { rs.release(&taken) })
 	if t.Action == session.Create {
-		if err := c.master.createTopicOf(&want, c.creator()); err != nil {
+		if err := c.master.registry.createTopicOf(&want, c.creator()); err != nil {
 			return err
 		}
 	}
@@ -306,7 +308,7 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *broker.Spec, all [
 		spec.Retroactive = true
 		f = newBackfill(&subscription{conn: c, spec: *spec}) // the session's consumer waits for it
 	}
-	created := c.master.logDurable(&b.batch, want, f)
+	created := c.master.durables.logCreation(&b.batch, want, f)
 	b.effects = append(b.effects, func(outs []store.Outcome) {
 		created(outs, taken)
 		taken = charge{}
@@ -380,7 +382,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 		if c.Info().Trusted && c.Info().ClientID != "" { // the broker ends an abandoned session
 			x.reason = ledger.SubscriptionExpired
 		}
-		ended = func(out store.Outcome, err error) { ms.durableDeleted(x, &out, err) }
+		ended = func(out store.Outcome, err error) { ms.durables.deleted(x, &out, err) }
 	} else {
 		err := cmp.Or(c.mayAll(access.Delete, box.dest), ms.checkUnused(sessionOp, box))
 		x.reason, x.user = ledger.Deleted, userOf(c.reviewed(true))

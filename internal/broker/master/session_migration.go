@@ -13,16 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// recipient returns the mailbox of a durable subscription, or of a queue if client is empty. It returns nil if there is none.
-func (ms *master) recipient(client, name string) *mailbox {
-	ms.registry.mu.RLock()
-	defer ms.registry.mu.RUnlock()
-	if client == "" {
-		return ms.registry.queues[name]
-	}
-	return ms.registry.subs[subscriber{client, name}]
-}
-
 // A migration or an import suspends the expiry of the MQTT sessions that it serves, because their clients may still
 // use the old broker. It removes the intervals from the log, and each client's next connection stores its own again.
 
@@ -32,8 +22,8 @@ type migrationTarget struct {
 	queue   string
 }
 
-// sessionsOf returns the client ids of the MQTT sessions whose end can delete t.
-func (ms *master) sessionsOf(t migrationTarget) []string {
+// owning returns the client ids of the MQTT sessions whose end can delete t.
+func (ss *sessions) owning(t migrationTarget) []string {
 	if t.durable == nil {
 		if !session.IsQueue(t.queue) {
 			return nil
@@ -47,18 +37,18 @@ func (ms *master) sessionsOf(t migrationTarget) []string {
 	if !shared {
 		return []string{t.durable.Client}
 	}
-	return slices.DeleteFunc(ms.retained.notesOf(t.durable.Client+"/"+filter), func(member string) bool { return member == session.TransientMember })
+	return slices.DeleteFunc(ss.master.retained.notesOf(t.durable.Client+"/"+filter), func(member string) bool { return member == session.TransientMember })
 }
 
 // keepTarget suspends the expiry of the sessions of t. It refuses a target that would be deleted soon in any case.
 func (c *localConn) keepTarget(op string, t migrationTarget) error {
 	name, ending := t.queue, false
 	if t.durable == nil {
-		if err := c.master.checkClientFinds(op, message.Destination{Kind: message.Queue, Name: name}); err != nil {
+		if err := c.master.sessions.checkClientFinds(op, message.Destination{Kind: message.Queue, Name: name}); err != nil {
 			return err
 		}
 	}
-	for _, client := range c.master.sessionsOf(t) {
+	for _, client := range c.master.sessions.owning(t) {
 		lasts, err := c.suspendExpiry(op, client)
 		if err != nil {
 			return err
@@ -66,7 +56,7 @@ func (c *localConn) keepTarget(op string, t migrationTarget) error {
 		ending = !lasts
 	}
 	if t.durable != nil { // one member keeps a shared subscription
-		name, ending = t.durable.Name, c.master.isTransient(t.durable)
+		name, ending = t.durable.Name, c.master.durables.isTransient(t.durable)
 	}
 	if !ending {
 		return nil
@@ -80,7 +70,7 @@ func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 	if err := c.mayMigrate(); err != nil {
 		return false, err
 	}
-	holder := c.master.restartOfflineTime(client)
+	holder := c.master.sessions.restartOfflineTime(client)
 	offline := holder == nil || holder.migrates()
 	if !offline && (holder.Info().Trusted || holder.Info().AsOwner) {
 		return false, broker.Errorf(broker.KindInUse, op, "the broker may be deleting the session of %q: run this again", broker.Clip(client))
@@ -146,11 +136,11 @@ func (c *localConn) keepOpened(spec *broker.Spec, want *store.Subscription) erro
 	if !spec.Exclusive || !c.migrates() {
 		return nil
 	}
-	box := c.master.recipient(want.Client, want.Name)
-	if box != nil && box.stats.consumers.Load() > 0 && c.master.isTransient(want) {
+	box := c.master.registry.recipient(want.Client, want.Name)
+	if box != nil && box.stats.consumers.Load() > 0 && c.master.durables.isTransient(want) {
 		return inUse(want)
 	}
-	if other := session.OtherQoS(want.Name); box == nil && other != "" && c.master.recipient(want.Client, other) != nil {
+	if other := session.OtherQoS(want.Name); box == nil && other != "" && c.master.registry.recipient(want.Client, other) != nil {
 		return broker.Errorf(broker.KindInUse, "subscribe", "client %q has just subscribed with another QoS, and would get each message twice: run this again", broker.Clip(want.Client))
 	}
 	return c.keepTarget("subscribe", migrationTarget{durable: want})
@@ -196,7 +186,7 @@ func (c *localConn) answerMigration(spec *broker.Spec) error {
 // a queue. A subscription that has a consumer is not refused.
 func (c *localConn) answerKeep(client, name string) error {
 	const op = "keep"
-	box := c.master.recipient(client, name)
+	box := c.master.registry.recipient(client, name)
 	var err error
 	if box != nil {
 		if err = c.mayUseMailbox(box); err == nil {
@@ -215,8 +205,8 @@ func (c *localConn) answerKeep(client, name string) error {
 // answerExchanges counts the unfinished QoS 2 deliveries in the MQTT session of a subscription or queue.
 func (c *localConn) answerExchanges(client, name string) error {
 	n := 0
-	if box := c.master.recipient(client, name); box != nil && c.mayReadStored(box.dest) == nil {
-		for _, owner := range c.master.sessionsOf(migrationTarget{box.durable, box.name}) {
+	if box := c.master.registry.recipient(client, name); box != nil && c.mayReadStored(box.dest) == nil {
+		for _, owner := range c.master.sessions.owning(migrationTarget{box.durable, box.name}) {
 			notes, err := c.Notes(owner)
 			if err != nil {
 				return err
@@ -231,7 +221,7 @@ func (c *localConn) answerExchanges(client, name string) error {
 // answerMembers names the next persistent member of a shared MQTT subscription, or "" after the last one.
 func (c *localConn) answerMembers(group, name, after string) error {
 	const op = "list members"
-	box := c.master.recipient(group, name)
+	box := c.master.registry.recipient(group, name)
 	filter, shared := strings.CutPrefix(name, session.SharedNamePrefix)
 	exists := box != nil && box.durable != nil && broker.IsShared(box.durable)
 	if !exists || !shared || c.mayReadStored(box.dest) != nil {

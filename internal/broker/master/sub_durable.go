@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -15,6 +16,12 @@ import (
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
+
+// durables creates and deletes the durable subscriptions, and decides how long they last. The registry indexes them.
+type durables struct {
+	master   *master
+	creating sync.Mutex // makes the checks of CreateDurable hold until its subscription exists
+}
 
 // openDurable opens a durable topic subscription, and creates it in the log if it is new. A
 // subscription whose topic, selector or noLocal flag has changed is replaced [JMS 1.1 §6.11.1].
@@ -83,7 +90,7 @@ func (c *localConn) durableFor(spec *broker.Spec, all []message.Destination) (wa
 	if spec.Group == "" && broker.IsShared(&want) && !c.isTool() {
 		return want, broker.Errorf(broker.KindInvalidClientID, op, "client ids that begin with %s or %s are reserved for shared subscriptions", broker.SharedPrefix, broker.NonDurableSharedPrefix)
 	}
-	if other := c.master.conflictingDurable(&want); other != nil {
+	if other := c.master.durables.conflicting(&want); other != nil {
 		return want, broker.Errorf(broker.KindInUse, op, "client %q already has a subscription %q: a shared and an unshared subscription cannot have the same name", c.Info().ClientID, want.Name)
 	}
 	return want, nil
@@ -107,7 +114,7 @@ func (c *localConn) withStoredPrefixes(spec *broker.Spec) message.Destination {
 func (c *localConn) storedSelector(spec *broker.Spec) string {
 	durableGuest := spec.Guest && spec.IsDurable() && c.Info().ClientID != ""
 	if plain, converts := strings.CutPrefix(spec.Selector, "convert_string_expressions:"); converts && durableGuest {
-		if box := c.master.recipient(c.Info().ClientID, spec.DurableName); box != nil && box.durable.Selector == plain {
+		if box := c.master.registry.recipient(c.Info().ClientID, spec.DurableName); box != nil && box.durable.Selector == plain {
 			return plain
 		}
 	}
@@ -222,7 +229,7 @@ func (s *subscription) admitDurable(want *store.Subscription, held, old *charge)
 		return err
 	}
 	if !c.usesSessions() && c.Info().Protocol != internalProtocol && !c.isPermittedMigration() { // these continue a stored one
-		if err := c.master.checkSessionName("subscribe", want); err != nil {
+		if err := c.master.sessions.checkName("subscribe", want); err != nil {
 			return err
 		}
 	}
@@ -230,14 +237,14 @@ func (s *subscription) admitDurable(want *store.Subscription, held, old *charge)
 	if err != nil {
 		return err
 	}
-	return c.master.createTopicOf(want, s.creator())
+	return c.master.registry.createTopicOf(want, s.creator())
 }
 
 // createTopicOf creates the topic of a new durable subscription within the limits of its creator. addDurable cannot
 // refuse the topic, because the log already has the subscription. A pattern or a list creates no topic.
-func (ms *master) createTopicOf(sub *store.Subscription, by creator) (err error) {
+func (reg *registry) createTopicOf(sub *store.Subscription, by creator) (err error) {
 	if d := (message.Destination{Kind: message.Topic, Name: sub.Topic}); !wildcard.IsPattern(d.Name) && !d.Composite() {
-		_, err = ms.topicFor("subscribe", d, by)
+		_, err = reg.topicFor("subscribe", d, by)
 	}
 	return err
 }
@@ -254,7 +261,7 @@ func (s *subscription) createDurable(want store.Subscription, taken charge) erro
 		}
 	}
 	var b store.Batch
-	created := c.master.logDurable(&b, want, f)
+	created := c.master.durables.logCreation(&b, want, f)
 	err := c.master.proposeThen(c.Ctx, "subscribe", &b, func(res store.Result, err error) {
 		if err != nil {
 			c.master.registry.resources.release(&taken)
@@ -268,9 +275,9 @@ func (s *subscription) createDurable(want store.Subscription, taken charge) erro
 	return c.awaitBackfill(f.box)
 }
 
-// logDurable adds a new durable subscription to a batch. The caller passes the batch's outcomes and the subscription's
+// logCreation adds a new durable subscription to a batch. The caller passes the batch's outcomes and the subscription's
 // charge to created, which also starts f. f may be nil.
-func (ms *master) logDurable(b *store.Batch, want store.Subscription, f *backfill) (created func([]store.Outcome, charge)) {
+func (ds *durables) logCreation(b *store.Batch, want store.Subscription, f *backfill) (created func([]store.Outcome, charge)) {
 	name := subscriptionName(subscriber{want.Client, want.Name})
 	if f != nil {
 		f.mark(b, name)
@@ -281,15 +288,16 @@ func (ms *master) logDurable(b *store.Batch, want store.Subscription, f *backfil
 		if f != nil {
 			f.marker = outs[i-1].Queue
 		}
-		if ms.createdDurable(outs[i], nil, want, taken, f); f != nil && f.box == nil { // another consumer was first
+		if ds.created(outs[i], nil, want, taken, f); f != nil && f.box == nil { // another consumer was first
 			f.unmark()
 		}
 	}
 }
 
-// createdDurable handles the outcome of the creation of a durable subscription. A subscription that
+// created handles the outcome of the creation of a durable subscription. A subscription that
 // already existed is unchanged. taken is the charge for a new subscription, or zero. f may be nil.
-func (ms *master) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, f *backfill) {
+func (ds *durables) created(out store.Outcome, err error, want store.Subscription, taken charge, f *backfill) {
+	ms := ds.master
 	defer ms.registry.resources.release(&taken)
 	if err != nil {
 		return
@@ -346,19 +354,19 @@ func subscriberOf(name string) subscriber {
 	return subscriber{strings.NewReplacer("%3A", ":", "%25", "%").Replace(client), sub}
 }
 
-// dropDurable deletes a durable subscription that has no consumer. It first blocks new consumers.
-func (ms *master) dropDurable(ctx context.Context, op string, x exit) error {
+// drop deletes a durable subscription that has no consumer. It first blocks new consumers.
+func (ds *durables) drop(ctx context.Context, op string, x exit) error {
 	box := x.box
 	if !box.beginDelete() {
 		return inUse(box.durable)
 	}
 	blocked := true // until a proposal takes over the call of endDelete
-	err := ms.discardAll(ctx, op, x, func(x *exit) error {
+	err := ds.master.discardAll(ctx, op, x, func(x *exit) error {
 		if !blocked && !box.beginDelete() {
 			return inUse(box.durable)
 		}
 		blocked = false
-		out, err := ms.proposeDeletion(ctx, op, x, func(out store.Outcome, err error) { ms.durableDeleted(x, &out, err) })
+		out, err := ds.master.proposeDeletion(ctx, op, x, func(out store.Outcome, err error) { ds.deleted(x, &out, err) })
 		if out.Code == store.NotEmpty {
 			return errNotEmpty
 		}
@@ -372,11 +380,12 @@ func (ms *master) dropDurable(ctx context.Context, op string, x exit) error {
 
 // dropDurable deletes a durable subscription for its owner.
 func (c *localConn) dropDurable(op string, box *mailbox, reason ledger.Reason) error {
-	return c.master.dropDurable(c.reviewed(false), op, exit{box: box, reason: reason, actor: c.label})
+	return c.master.durables.drop(c.reviewed(false), op, exit{box: box, reason: reason, actor: c.label})
 }
 
-// durableDeleted handles the outcome of the deletion of a durable subscription.
-func (ms *master) durableDeleted(x *exit, out *store.Outcome, err error) {
+// deleted handles the outcome of the deletion of a durable subscription.
+func (ds *durables) deleted(x *exit, out *store.Outcome, err error) {
+	ms := ds.master
 	box, reg := x.box, &ms.registry
 	deleted := err == nil && out.Code != store.NotEmpty
 	defer box.endDelete(deleted)
@@ -451,10 +460,10 @@ func (c *localConn) checkDrained(op string, box *mailbox) error {
 	return nil
 }
 
-// conflictingDurable returns the subscription that prevents the creation of want, or nil. A shared
+// conflicting returns the subscription that prevents the creation of want, or nil. A shared
 // and an unshared subscription cannot have the same name and client id [JMS 2.0 §8.3.4].
 // The groups of MQTT are no client ids.
-func (ms *master) conflictingDurable(want *store.Subscription) *mailbox {
+func (ds *durables) conflicting(want *store.Subscription) *mailbox {
 	if session.IsSubscription(want.Name) {
 		return nil
 	}
@@ -462,7 +471,7 @@ func (ms *master) conflictingDurable(want *store.Subscription) *mailbox {
 	if !shared {
 		client = broker.SharedPrefix + client
 	}
-	reg := &ms.registry
+	reg := &ds.master.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	return reg.subs[subscriber{client, want.Name}]
@@ -519,4 +528,14 @@ func (c *localConn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
 	return pending, hidden || c.missesJob() || slices.ContainsFunc(c.master.cfg.Store.Branches(), func(b store.Branch) bool {
 		return b.State == store.BranchPrepared && c.mayEnd(c.master.branches.known(b.Xid)) != nil
 	})
+}
+
+// recipient returns the mailbox of a durable subscription, or of a queue if client is empty. It returns nil if there is none.
+func (reg *registry) recipient(client, name string) *mailbox {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if client == "" {
+		return reg.queues[name]
+	}
+	return reg.subs[subscriber{client, name}]
 }

@@ -114,7 +114,7 @@ func TestSessionAndItsSubscriptionsTimeOutTogether(t *testing.T) {
 			r.must(wait(t, c.subscribe(spec).Close))
 		}
 		time.Sleep(50 * time.Minute) // simulated time
-		r.b.current().restartOfflineTime("c")
+		r.b.current().sessions.restartOfflineTime("c")
 		time.Sleep(50 * time.Minute)
 		if left := c.c.Durables(); len(left) != 2 {
 			t.Errorf("the subscriptions are %v, want both of the session", left)

@@ -36,7 +36,8 @@ func (s *subscription) SetNoLocal(on bool) {
 }
 
 // restoreNoLocal applies the options of an MQTT session whose client has not yet connected to this master.
-func (ms *master) restoreNoLocal(ctx context.Context, client string) {
+func (ss *sessions) restoreNoLocal(ctx context.Context, client string) {
+	ms := ss.master
 	select {
 	case <-ms.retained.loaded:
 	case <-ctx.Done():

@@ -132,7 +132,7 @@ func (r *subscribeRequest) checkBroker() error {
 		return err
 	}
 	if c.migrates() {
-		if err := c.master.checkClientFinds("subscribe", spec.Destination); err != nil {
+		if err := c.master.sessions.checkClientFinds("subscribe", spec.Destination); err != nil {
 			return err
 		}
 	}
@@ -345,7 +345,7 @@ func (s *subscription) takeFromAll(all []message.Destination, retained bool) err
 // warnOfMisuse logs a warning if a subscription to d may not get the messages that its user expects.
 func (s *subscription) warnOfMisuse(d message.Destination) {
 	ms := s.conn.master
-	if s.spec.Via != "" && ms.hasSession(d.Name) && ms.host.ShouldLog("roaming session") {
+	if s.spec.Via != "" && ms.sessions.ownsQueue(d.Name) && ms.host.ShouldLog("roaming session") {
 		ms.cfg.Logger.Warn("An MQTT client has sessions at two bridged brokers: the end of this broker's session deletes the queue that collects for both", "queue", broker.Clip(d.Name))
 	}
 	replaysVirtualTopic := s.spec.Retroactive && !session.IsQueue(d.Name) && ms.rules().virtualTopics().feed(d)

@@ -70,13 +70,13 @@ func (b *mailbox) restoreDelay(e *queue.Entry) {
 
 // pruneDelays deletes the delay, pin and rejection records of messages that are no longer in their queue. A
 // store from below store.FormatLevel can have such records.
-func (ms *master) pruneDelays() {
-	if !ms.retained.state.awaitLoaded() {
+func (ret *retainedStore) pruneDelays() {
+	if !ret.state.awaitLoaded() {
 		return
 	}
-	list := ms.retained.state.list
+	list := ret.state.list
 	for _, rec := range slices.Concat(list(delayPrefix), list(pinPrefix), list(rejectedPrefix)) {
-		if ms.ctx.Err() != nil {
+		if ret.master.ctx.Err() != nil {
 			return
 		}
 		lane, seq, ok := parsePair(rec.key[1:], 8)
@@ -84,9 +84,9 @@ func (ms *master) pruneDelays() {
 			continue
 		}
 		at := queue.Place{Lane: uint8(lane), Seq: seq}
-		list, err := ms.cfg.Store.Load(rec.queue, posBefore(at), 1, 1)
+		list, err := ret.master.cfg.Store.Load(rec.queue, posBefore(at), 1, 1)
 		if err == nil && (len(list) == 0 || list[0].Pos != storePos(at)) {
-			ms.retained.state.set(rec.queue, rec.key, "")
+			ret.state.set(rec.queue, rec.key, "")
 		}
 	}
 }

@@ -119,16 +119,16 @@ func (b *mailbox) awaitDelete(ctx context.Context) bool {
 
 // deleteShared deletes a non-durable shared subscription whose last consumer has closed. It does
 // not block.
-func (ms *master) deleteShared(box *mailbox) {
+func (ds *durables) deleteShared(box *mailbox) {
 	x := &exit{box: box, reason: ledger.SubscriberClosed}
-	ms.propose(x.batch(), func(res store.Result, err error) {
+	ds.master.propose(x.batch(), func(res store.Result, err error) {
 		var out *store.Outcome
 		if err == nil {
 			out = &res.Ops[0]
 		}
-		ms.durableDeleted(x, out, err)
+		ds.deleted(x, out, err)
 		if err != nil { // sharedCleanupLoop retries the deletion
-			ms.logFailure(err, "Cannot delete an unused shared subscription", "client", box.durable.Client, "subscription", box.durable.Name)
+			ds.master.logFailure(err, "Cannot delete an unused shared subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 		}
 	})
 }
@@ -136,7 +136,8 @@ func (ms *master) deleteShared(box *mailbox) {
 // sharedCleanupLoop deletes non-durable shared subscriptions without a consumer. They remain after
 // a grace period, or if the consumer disconnected while the subscription was
 // being created.
-func (ms *master) sharedCleanupLoop() {
+func (ds *durables) sharedCleanupLoop() {
+	ms := ds.master
 	t := time.NewTicker(nonDurableSharedGrace)
 	defer t.Stop()
 	for {
@@ -150,7 +151,7 @@ func (ms *master) sharedCleanupLoop() {
 				continue
 			}
 			if b.beginDeleteAfter(nonDurableSharedGrace) {
-				ms.deleteShared(b)
+				ds.deleteShared(b)
 			}
 		}
 	}

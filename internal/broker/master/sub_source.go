@@ -126,7 +126,7 @@ func (l *source) detach(why queue.Reason) {
 	// The shard handles the event above before the next consumer's attach event, so the
 	// subscription can be released to that consumer at once.
 	if c := l.sub.conn; box.release(c.interrupted()) {
-		c.master.deleteShared(box)
+		c.master.durables.deleteShared(box)
 	}
 }
 

@@ -241,15 +241,15 @@ func (t *topic) listeners() (all []*source) {
 }
 
 // topic returns a topic, and creates it on first use.
-func (ms *master) topic(op string, d message.Destination) (*topic, error) {
-	return ms.topicFor(op, d, creator{})
+func (reg *registry) topic(op string, d message.Destination) (*topic, error) {
+	return reg.topicFor(op, d, creator{})
 }
 
 // declareTopic creates a topic that is not evicted when it is unused.
-func (ms *master) declareTopic(op string, d message.Destination) error {
-	ms.registry.mu.Lock()
-	defer ms.registry.mu.Unlock()
-	t, err := ms.topicLocked(op, d, creator{})
+func (reg *registry) declareTopic(op string, d message.Destination) error {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	t, err := reg.topicLocked(op, d, creator{})
 	if err == nil {
 		t.declared.Store(true)
 	}
@@ -257,8 +257,7 @@ func (ms *master) declareTopic(op string, d message.Destination) error {
 }
 
 // topicFor is like topic. If the topic must be created, the limits of its creator apply.
-func (ms *master) topicFor(op string, d message.Destination, by creator) (*topic, error) {
-	reg := &ms.registry
+func (reg *registry) topicFor(op string, d message.Destination, by creator) (*topic, error) {
 	reg.mu.RLock()
 	t := reg.topics[d.Name]
 	if d.Kind == message.TempTopic {
@@ -272,14 +271,15 @@ func (ms *master) topicFor(op string, d message.Destination, by creator) (*topic
 		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
 	}
 	if by.user != "" {
-		ms.countCreators()
+		reg.master.countCreators()
 	}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	return ms.topicLocked(op, d, by)
+	return reg.topicLocked(op, d, by)
 }
 
-func (ms *master) newTopic(d message.Destination) *topic {
+func (reg *registry) newTopic(d message.Destination) *topic {
+	ms := reg.master
 	t := &topic{master: ms, dest: d, label: ms.trace.place(d, nil)}
 	t.policyCache.Store(ms.rules().bind(d))
 	t.resizeRetroactive()
@@ -287,28 +287,27 @@ func (ms *master) newTopic(d message.Destination) *topic {
 }
 
 // topicLocked is topicFor while the registry's lock is held.
-func (ms *master) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
-	if t := ms.registry.topics[d.Name]; t != nil {
+func (reg *registry) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
+	if t := reg.topics[d.Name]; t != nil {
 		return t, nil
 	}
-	if err := ms.mayAdd(op, d); err != nil && !by.resumes {
+	if err := reg.master.mayAdd(op, d); err != nil && !by.resumes {
 		return nil, err
 	}
-	taken, err := ms.chargeDestination(op, d, by)
+	taken, err := reg.master.chargeDestination(op, d, by)
 	if err != nil {
 		return nil, err
 	}
-	ms.limitUnusedTopics(d)
-	return ms.addTopic(d, taken), nil
+	reg.limitUnusedTopics(d)
+	return reg.addTopic(d, taken), nil
 }
 
 // addTopic creates a topic. All subscriptions with a matching pattern join it. The registry's lock
 // is held.
-func (ms *master) addTopic(d message.Destination, taken charge) *topic {
-	reg := &ms.registry
+func (reg *registry) addTopic(d message.Destination, taken charge) *topic {
 	d.Name = strings.Clone(d.Name) // the name may be a substring of a long comma-separated list
-	t := ms.newTopic(d)
-	t.lastUse.begin(ms.now())
+	t := reg.newTopic(d)
+	t.lastUse.begin(reg.master.now())
 	t.charge, t.number = taken, reg.topicsCreated.Add(1)
 	reg.topics[d.Name] = t
 	reg.topicNames.add(d.Name)
@@ -317,7 +316,7 @@ func (ms *master) addTopic(d message.Destination, taken charge) *topic {
 	for s := range reg.watchers.candidates(d.Name) {
 		s.topicCreated(t)
 	}
-	ms.observe(Event{Kind: DestinationAdded, Destination: d})
+	reg.master.observe(Event{Kind: DestinationAdded, Destination: d})
 	return t
 }
 

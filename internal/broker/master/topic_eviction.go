@@ -52,14 +52,14 @@ func (t *topic) unused() bool {
 // Each time the topics created since the last eviction add up to half of the limit, it evicts
 // unused topics until those that remain take at most half of the limit. The registry's write lock
 // is held.
-func (ms *master) limitUnusedTopics(next message.Destination) {
-	e, half := &ms.registry.eviction, ms.registry.resources.quotas.UnusedTopics/2
-	if e.restored > 0 && time.Since(ms.began) >= idleTopicAge { // until their clients return, all topics look unused
+func (reg *registry) limitUnusedTopics(next message.Destination) {
+	e, half := &reg.eviction, reg.resources.quotas.UnusedTopics/2
+	if e.restored > 0 && time.Since(reg.master.began) >= idleTopicAge { // until their clients return, all topics look unused
 		e.added, e.restored = e.added+max(e.restored-half, 0), 0
 	}
 	if e.added >= half {
 		e.added = 0
-		ms.evictTopics(half, ms.now())
+		reg.evictTopics(half, reg.master.now())
 	}
 	e.added += topicWeight(next)
 }
@@ -70,25 +70,25 @@ func topicWeight(d message.Destination) int {
 
 // evictIdleTopics frees capacity for a destination that a limit refuses. It reports whether it
 // removed a topic. The registry's write lock is held.
-func (ms *master) evictIdleTopics() bool {
-	e, now := &ms.registry.eviction, ms.now()
+func (reg *registry) evictIdleTopics() bool {
+	e, now := &reg.eviction, reg.master.now()
 	if since := now - e.scanned; since >= 0 && since < idleTopicScan.Milliseconds() {
 		return false
 	}
 	e.scanned = now
-	return ms.evictTopics(0, now-idleTopicAge.Milliseconds())
+	return reg.evictTopics(0, now-idleTopicAge.Milliseconds())
 }
 
 // evictTopics removes the unused topics whose last use was no later than the given time. It spares
 // the most recently used of them, up to a total weight of keep. It reports whether it removed any
 // topic.
-func (ms *master) evictTopics(keep int, before int64) (removed bool) {
+func (reg *registry) evictTopics(keep int, before int64) (removed bool) {
 	type candidate struct {
 		*topic
 		used int64
 	}
 	var all []candidate
-	for _, t := range ms.registry.topics {
+	for _, t := range reg.topics {
 		if used := t.lastUse.used.Load(); used <= before && t.unused() {
 			all = append(all, candidate{t, used})
 		}
@@ -102,8 +102,8 @@ func (ms *master) evictTopics(keep int, before int64) (removed bool) {
 		for _, l := range t.listeners() { // the sources stay in the topic's subscriber list, so that they still receive a message that is being published
 			subs[l.sub] = struct{}{}
 		}
-		ms.registry.stored.noteEviction(t.topic)
-		ms.removeTopicLocked(t.topic)
+		reg.stored.noteEviction(t.topic)
+		reg.master.removeTopicLocked(t.topic)
 		removed = true
 	}
 	for s := range subs {

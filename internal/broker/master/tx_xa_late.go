@@ -35,7 +35,7 @@ func (bs *branches) findLateCopies(op string, sends []outgoing, tx *transaction,
 				targets = append(targets, ms.boxOf(to.Queue))
 			}
 		}
-		if s.late = ms.lateSubscriptions(s.msg, s.topics, targets, c.from); len(s.late) == 0 {
+		if s.late = ms.durables.missingFrom(s.msg, s.topics, targets, c.from); len(s.late) == 0 {
 			continue
 		}
 		c.send = outgoing{msg: s.msg, boxes: s.late, stored: len(s.late)}

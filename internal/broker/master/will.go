@@ -117,16 +117,16 @@ func (ws *wills) add(client string, from *localConn, user *broker.Principal, val
 	}
 	w := &will{Will: value, client: client, from: from, size: value.Message.Size()}
 	ws.byClient[client] = w
-	ws.keep(w, ws.master.topicsNeededBy(user, value.Message.Destination))
+	ws.keep(w, ws.topicsNeededBy(user, value.Message.Destination))
 	return w
 }
 
 // topicsNeededBy returns the topics on the route to d that a user could not create again.
-func (ms *master) topicsNeededBy(p *broker.Principal, d message.Destination) (names []string) {
+func (ws *wills) topicsNeededBy(p *broker.Principal, d message.Destination) (names []string) {
 	if p == nil || p.Guard.Permissions == nil {
 		return nil
 	}
-	rt, err := ms.router.plannedRoute(ms.dotted(d))
+	rt, err := ws.master.router.plannedRoute(ws.master.dotted(d))
 	if err != nil {
 		return nil // the publication reports the error
 	}
@@ -370,7 +370,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	err, mayBeSent := ctx.Err(), false
 	if err == nil {
 		if w.from == nil {
-			ms.restoreNoLocal(ctx, w.client)
+			ms.sessions.restoreNoLocal(ctx, w.client)
 		}
 		err = ms.sendDeferred(ctx, record, w.client, m)
 		mayBeSent = broker.KindOf(err) == broker.KindUnknown
