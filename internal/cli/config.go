@@ -71,7 +71,7 @@ func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
 		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)
 	}
-	if _, err := node.Messaging(cfg); err != nil { // validates selectors, which package config cannot parse
+	if _, err := node.Messaging(cfg); err != nil { // validates selectors
 		fmt.Fprintln(out, paint.colour(red, err.Error()))
 		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)

@@ -22,7 +22,7 @@ const separatorFile = disk.SeparatorsFile
 
 // recordStart writes the files that the next stop or start reads.
 func recordStart(cfg *config.Config) error {
-	err := replaceRecord(filepath.Join(cfg.DataDir, separatorFile), cfg.Messaging.PathSeparators)
+	err := replaceRecord(filepath.Join(cfg.DataDir, separatorFile), cfg.Messaging.Virtual.PathSeparators)
 	if err == nil {
 		err = os.RemoveAll(copiedFile(cfg, separatorFile))
 	}
@@ -108,7 +108,7 @@ func checkSeparatorsKept(cfg *config.Config) error {
 	if err != nil {
 		recorded, _ = os.ReadFile(filepath.Join(cfg.DataDir, separatorFile)) // most nodes have no such file
 	}
-	if strings.Trim(string(recorded), cfg.Messaging.PathSeparators) == "" || cfg.Messaging.SeparatorOff() ||
+	if strings.Trim(string(recorded), cfg.Messaging.Virtual.PathSeparators) == "" || cfg.Messaging.SeparatorOff() ||
 		!exists(filepath.Join(cfg.Store.Dir, disk.LogDir)) {
 		return nil
 	}

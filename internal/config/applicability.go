@@ -31,7 +31,7 @@ func (t *target) withoutEffect(k *Key) string {
 			}
 		}
 	}
-	if k.Name == "messaging.dropTemporaryTopics" && !t.cfg.Messaging.Drop.TempTopics {
+	if k.Name == "messaging.dropTemporaryTopics" && !t.cfg.Messaging.Policies.Drop.TempTopics {
 		return "messages of temporary topics are never dead-lettered"
 	}
 	return ""

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 	"github.com/quorate/quorate/internal/security/webaccess"
@@ -99,7 +101,8 @@ func groupKey(part, element string, effect Effect) string {
 // groups returns all settings of c.
 func (c *Config) groups() settingGroups {
 	all := settingGroups{}
-	all.addPolicies(&c.Messaging)
+	all.addPolicies(&c.Messaging.Policies)
+	all.addRedeliveries(&c.Messaging.Policies)
 	all.addVirtual(&c.Messaging.Virtual)
 	for _, d := range c.Messaging.Destinations {
 		all.set(partDestinations, fmt.Sprintf("%s physicalName=%q", d.Kind, d.Name), Immediately, nil, nil)
@@ -154,16 +157,17 @@ func (all settingGroups) addSingle(c *Config) {
 
 func (c *Config) singleValues() valueMap {
 	v := valuesOf(*c, "File", "AccessFiles", "AccessMissing", "Transports", "Networks", "Console.Policy",
-		"Messaging.Policies", "Messaging.DefaultPolicy", "Messaging.Redeliveries", "Messaging.DefaultRedelivery", "Messaging.Destinations",
-		"Messaging.Virtual.Topics", "Messaging.Virtual.Composites", "Messaging.Virtual.Mirror", "Messaging.Virtual.EarlierMirrors", "Messaging.DropExceeded", "Messaging.DropUnmatched")
-	v["messaging.sendToDlqIfMaxRetriesExceeded"] = value{text: strconv.FormatBool(c.Messaging.DropExceeded == 0)}
-	v["messaging.fallbackToDeadLetter"] = value{text: strconv.FormatBool(c.Messaging.DropUnmatched == 0)}
+		"Messaging.Policies.Entries", "Messaging.Policies.Default", "Messaging.Policies.Redelivery", "Messaging.Policies.DefaultRedelivery",
+		"Messaging.Policies.DropExceeded", "Messaging.Policies.DropUnmatched", "Messaging.Destinations",
+		"Messaging.Virtual.Topics", "Messaging.Virtual.Composites", "Messaging.Virtual.Mirror", "Messaging.Virtual.EarlierMirrors")
+	v["messaging.sendToDlqIfMaxRetriesExceeded"] = value{text: strconv.FormatBool(c.Messaging.Policies.DropExceeded == "")}
+	v["messaging.fallbackToDeadLetter"] = value{text: strconv.FormatBool(c.Messaging.Policies.DropUnmatched == "")}
 	w := &c.Report().written
-	policy := *cmp.Or(c.Console.Policy, new(webaccess.Policy))
+	restrictions := *cmp.Or(c.Console.Policy, new(webaccess.Policy))
 	if c.Access != nil || c.Console.Users != nil {
-		policy.Jolokia = nil // it is reloaded with the users
+		restrictions.Jolokia = nil // it is reloaded with the users
 	}
-	v["console.restrictions"] = value{text: format(reflect.ValueOf(&policy)).text + strings.Join(w.addresses, " "), secret: true} // response headers may hold secrets
+	v["console.restrictions"] = value{text: format(reflect.ValueOf(&restrictions)).text + strings.Join(w.addresses, " "), secret: true} // response headers may hold secrets
 
 	// Values that follow from the machine may change while the node runs, for example with the size of the disk.
 	for name, percent := range map[string]int{"usage.memory": w.percents.memory, "usage.store": w.percents.store, "usage.temp": w.percents.temp} {
@@ -187,69 +191,73 @@ func entryName(element string, kind Kind, pattern string) string {
 	return fmt.Sprintf("%s %s=%q", element, kind, pattern)
 }
 
-func (all settingGroups) addPolicies(m *Messaging) {
-	policies, redeliveries := m.Policies, m.Redeliveries
-	if m.DefaultPolicy != nil {
-		policies = append(slices.Clip(policies), *m.DefaultPolicy)
+func (all settingGroups) addPolicies(set *policy.Set) {
+	entries := set.Entries
+	if set.Default != nil {
+		entries = append(slices.Clip(entries), *set.Default)
 	}
-	if m.DefaultRedelivery != nil {
-		redeliveries = append(slices.Clip(redeliveries), *m.DefaultRedelivery)
-	}
-	policyValues := func(p Policy, h HeaderInterceptor) valueMap {
-		v := valuesOf(p, "Kind", "Pattern")
+	entryValues := func(e policy.Entry) valueMap {
+		v, h := valuesOf(e.Policy), e.Interceptor
 		v["forceDeliveryMode"], v["forceExpiration"] = format(reflect.ValueOf(h.ForcePersistent)), format(reflect.ValueOf(h.Stamps))
 		return v
 	}
-	defaults := policyValues(PolicyOf("", ""), HeaderInterceptor{})
+	defaults := entryValues(policy.Entry{Policy: entryDefaults()})
 	var order entryOrder
-	for _, p := range policies {
-		order.add(p.Kind, p.Pattern)
+	for _, e := range entries {
+		order.add(kindOf(e.Kind), e.Pattern)
 	}
-	for _, p := range policies {
-		v := policyValues(p, m.HeaderInterceptor(&p))
-		v["overrides"] = order.overriddenBy(p.Kind, p.Pattern)
-		all.set(partPolicies, entryName("policyEntry", p.Kind, p.Pattern), Immediately, v, defaults)
-	}
-	var redelivery Redelivery
-	setDefaults(&target{redelivery: &redelivery}, "redelivery.")
-	redelivery.BackOff = 1 // without useExponentialBackOff
-	defaults = valuesOf(redelivery)
-	order = nil
-	for _, r := range redeliveries {
-		order.add(r.Kind, r.Pattern)
-	}
-	for _, r := range redeliveries {
-		v := valuesOf(r, "Kind", "Pattern")
-		v["overrides"] = order.overriddenBy(r.Kind, r.Pattern)
-		all.set(partPolicies, entryName("redeliveryPolicy", r.Kind, r.Pattern), Immediately, v, defaults)
+	for _, e := range entries {
+		v, kind := entryValues(e), kindOf(e.Kind)
+		v["overrides"] = order.overriddenBy(kind, e.Pattern)
+		all.set(partPolicies, entryName("policyEntry", kind, e.Pattern), Immediately, v, defaults)
 	}
 }
 
-func (all settingGroups) addVirtual(v *Virtual) {
-	var topic VirtualTopic
+func (all settingGroups) addRedeliveries(set *policy.Set) {
+	entries := set.Redelivery
+	if set.DefaultRedelivery != nil {
+		entries = append(slices.Clip(entries), *set.DefaultRedelivery)
+	}
+	var plain policy.Redelivery
+	setDefaults(&target{redelivery: &plain}, "redelivery.")
+	plain.BackOff = 1 // without useExponentialBackOff
+	defaults := valuesOf(plain, "Kind", "Pattern")
+	var order entryOrder
+	for _, r := range entries {
+		order.add(kindOf(r.Kind), r.Pattern)
+	}
+	for _, r := range entries {
+		v, kind := valuesOf(r, "Kind", "Pattern"), kindOf(r.Kind)
+		v["overrides"] = order.overriddenBy(kind, r.Pattern)
+		all.set(partPolicies, entryName("redeliveryPolicy", kind, r.Pattern), Immediately, v, defaults)
+	}
+}
+
+func (all settingGroups) addVirtual(v *policy.Virtual) {
+	var topic policy.VirtualTopic
 	setDefaults(&target{topic: &topic}, "virtualTopic.")
 	for _, t := range v.Topics {
 		all.add(partVirtual, fmt.Sprintf("virtualTopic name=%q", t.Name), Immediately, valuesOf(t, "Name"), valuesOf(topic))
 	}
-	var composite Composite
+	var composite policy.Composite
 	setDefaults(&target{composite: &composite}, "composite.")
 	for _, c := range v.Composites {
 		element := "compositeQueue"
-		if c.Kind == Topic {
+		if c.Destination.Kind == message.Topic {
 			element = "compositeTopic"
 		}
-		all.add(partVirtual, fmt.Sprintf("%s name=%q", element, c.Name), Immediately, valuesOf(c, "Kind", "Name"), valuesOf(composite))
+		all.add(partVirtual, fmt.Sprintf("%s name=%q", element, c.Destination.Name), Immediately, valuesOf(c, "Destination"), valuesOf(composite, "Destination"))
 	}
 	for i, m := range v.EarlierMirrors {
-		all.add(partVirtual, fmt.Sprintf("mirroredQueue %d", i+1), Immediately, valuesOf(m), valuesOf(Mirror{}, "Prefix", "Postfix"))
+		all.add(partVirtual, fmt.Sprintf("mirroredQueue %d", i+1), Immediately, valuesOf(m), valuesOf(policy.Mirror{}, "Prefix", "Postfix"))
 	}
 	if v.Mirror != nil {
-		all.add(partVirtual, "mirroredQueue", Immediately, valuesOf(*v.Mirror), valuesOf(Mirror{}, "Prefix", "Postfix"))
+		all.add(partVirtual, "mirroredQueue", Immediately, valuesOf(*v.Mirror), valuesOf(policy.Mirror{}, "Prefix", "Postfix"))
 	}
 }
 
-// valuesOf returns the exported fields of a struct and of its nested structs, except for line
-// numbers and the fields whose paths are in omit.
+// valuesOf returns the exported fields of a struct and of its nested structs, except for
+// locations in the file and the fields whose paths are in omit.
 func valuesOf(s any, omit ...string) valueMap {
 	all, root := valueMap{}, reflect.ValueOf(s)
 	var walk func(v reflect.Value, prefix string)
@@ -263,7 +271,7 @@ func valuesOf(s any, omit ...string) valueMap {
 			default:
 				one := format(v.Field(i))
 				one.secret = one.secret || isSecret(f)
-				all[settingName(root.Type().Name(), path)] = one
+				all[cmp.Or(f.Tag.Get("attr"), settingName(root.Type().Name(), path))] = one
 			}
 		}
 	}
@@ -272,7 +280,8 @@ func valuesOf(s any, omit ...string) valueMap {
 }
 
 func isSetting(f reflect.StructField) bool {
-	return f.IsExported() && f.Name != "Line" && f.Name != "Said" && f.Type.Kind() != reflect.Func
+	isLocation := f.Name == "Line" || f.Name == "Said" || f.Name == "At"
+	return f.IsExported() && !isLocation && f.Type.Kind() != reflect.Func
 }
 
 func isSecret(f reflect.StructField) bool {
@@ -311,7 +320,7 @@ func format(v reflect.Value) (out value) {
 		return format(reflect.ValueOf(x.Settings()))
 	case Destination:
 		return value{text: string(x.Kind) + "://" + x.Name}
-	case Forward:
+	case policy.Forward:
 		if out = format(reflect.ValueOf(x.Destination)); x.Selector != "" {
 			out.text += " if " + strconv.Quote(x.Selector)
 		}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 func loadBroker(t *testing.T, attributes, inside string) *Config {
@@ -130,7 +132,7 @@ func TestDiffHidesSecrets(t *testing.T) {
 }
 
 func TestDiffNamesAreKeysOfExistingFields(t *testing.T) {
-	for _, s := range []any{Config{}, Policy{}, Redelivery{}, VirtualTopic{}, Composite{}, Network{}, Connector{}} {
+	for _, s := range []any{Config{}, policy.Policy{}, policy.Redelivery{}, policy.VirtualTopic{}, policy.Composite{}, Network{}, Connector{}} {
 		name := reflect.TypeOf(s).Name()
 		all := valuesOf(s)
 		if n := countSettings(reflect.TypeOf(s)); len(all) != n {
@@ -142,9 +144,9 @@ func TestDiffNamesAreKeysOfExistingFields(t *testing.T) {
 			}
 		}
 	}
-	for name := range valuesOf(Policy{}, "Kind", "Pattern") {
+	for name := range valuesOf(policy.Policy{}) {
 		if !slices.ContainsFunc(keys, func(k Key) bool { return k.Name == "policy."+name }) {
-			t.Errorf("there is no key policy.%s: add the field to settingNames", name)
+			t.Errorf("there is no key policy.%s: correct the attr tag of the field", name)
 		}
 	}
 }

@@ -3,6 +3,9 @@ package config
 import (
 	"slices"
 	"time"
+
+	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/message"
 )
 
 const (
@@ -15,17 +18,11 @@ const (
 // getter.
 var chainLists = []string{"messageStrategies", "messageInterceptorStrategies"}
 
-// HeaderInterceptor is the combined effect of the headerMessageInterceptorStrategy elements of a policyEntry.
-type HeaderInterceptor struct {
-	ForcePersistent bool
-	Stamps          []Stamp // one for each element with forceExpiration, in order
-}
-
 // headerInterceptor holds the attributes of one headerMessageInterceptorStrategy, as written in the
 // file.
 type headerInterceptor struct {
 	forceMode, nonPersistent bool
-	stamp                    Stamp
+	stamp                    policy.Stamp
 }
 
 // headerInterceptor reads a headerMessageInterceptorStrategy and adds it to the interceptors of the
@@ -59,24 +56,16 @@ func (l *loader) interceptorChain(e *element, path string) {
 	}
 }
 
-// setInterceptor stores the header interceptor of a policy. It replaces the interceptor of an
-// earlier policyEntry with the same pattern.
-func (m *Messaging) setInterceptor(p *Policy, h HeaderInterceptor) {
-	key := Destination{Kind: p.Kind, Name: p.Pattern}
-	if !h.ForcePersistent && len(h.Stamps) == 0 {
-		delete(m.interceptors, key)
-		return
+// replaceInterceptors gives each entry the interceptor of the last entry with the same pattern. A
+// destination with wildcards in its name inherits the interceptors of replaced entries, too.
+func replaceInterceptors(entries []policy.Entry) {
+	last := map[message.Destination]policy.Interceptor{}
+	for _, e := range entries {
+		last[message.Destination{Kind: e.Kind, Name: e.Pattern}] = e.Interceptor
 	}
-	if m.interceptors == nil {
-		m.interceptors = map[Destination]HeaderInterceptor{}
+	for i, e := range entries {
+		entries[i].Interceptor = last[message.Destination{Kind: e.Kind, Name: e.Pattern}]
 	}
-	m.interceptors[key] = h
-}
-
-// HeaderInterceptor returns the changes that the policy p makes to the headers of incoming
-// messages.
-func (m *Messaging) HeaderInterceptor(p *Policy) HeaderInterceptor {
-	return m.interceptors[Destination{Kind: p.Kind, Name: p.Pattern}]
 }
 
 var headerInterceptorKeys = []Key{

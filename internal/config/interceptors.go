@@ -3,6 +3,10 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // interceptors reads <destinationInterceptors>, which overrides useVirtualTopics and
@@ -24,7 +28,7 @@ func (l *loader) virtualInterceptor(e *element, path string) {
 }
 
 func (l *loader) virtualTopic(e *element, path string) {
-	t := VirtualTopic{Line: e.line, Stage: l.stages}
+	t := policy.VirtualTopic{Said: l.report.At(e.line), Stage: l.stages}
 	l.target.topic = &t
 	defer func() { l.target.topic = nil }()
 	setDefaults(&l.target, "virtualTopic.")
@@ -38,16 +42,16 @@ func (l *loader) virtualTopic(e *element, path string) {
 }
 
 func (l *loader) composite(e *element, path string) {
-	c := Composite{Kind: Queue, Line: e.line, Stage: l.stages}
+	c := policy.Composite{Destination: message.Destination{Kind: message.Queue}, Said: l.report.At(e.line), Stage: l.stages}
 	if path == pathCompositeTopic {
-		c.Kind = Topic
+		c.Destination.Kind = message.Topic
 	}
 	l.target.composite = &c
 	defer func() { l.target.composite = nil }()
 	setDefaults(&l.target, "composite.")
 	l.attributesAndChildren(e, path)
 	switch {
-	case c.Name == "":
+	case c.Destination.Name == "":
 		if e.attr("name") == "" {
 			l.finding(e, Refused, "the name attribute is missing")
 		}
@@ -58,7 +62,7 @@ func (l *loader) composite(e *element, path string) {
 		}
 		return
 	}
-	if reason := c.whyUnmatchedUnused(); reason != "" {
+	if reason := whyUnmatchedUnused(&c); reason != "" {
 		l.report.add(Finding{Line: e.line, What: e.name + " sendWhenNotMatched", Warning: true, Reason: reason})
 	}
 	m := &l.target.cfg.Messaging
@@ -66,13 +70,13 @@ func (l *loader) composite(e *element, path string) {
 }
 
 // whyUnmatchedUnused returns the reason why sendWhenNotMatched keeps no message, or "".
-func (c *Composite) whyUnmatchedUnused() string {
+func whyUnmatchedUnused(c *policy.Composite) string {
 	if !c.Unmatched {
 		return ""
 	}
 	for _, f := range c.Forward {
 		if f.Selector == "" {
-			return fmt.Sprintf("%s %s has no selector, so every message matches", f.Kind, f.Name)
+			return fmt.Sprintf("%s %s has no selector, so every message matches", f.Destination.Kind, f.Destination.Name)
 		}
 	}
 	return ""
@@ -90,18 +94,27 @@ func forwards(e *element) bool {
 
 // forward reads one target of a composite destination.
 func (l *loader) forward(e *element, path string) {
-	f := Forward{}
+	f := policy.Forward{}
 	l.target.forward = &f
 	defer func() { l.target.forward = nil }()
 	l.attributesAndChildren(e, path)
 	c := l.target.composite
 	switch {
-	case f.Name == "" && e.attr("physicalName")+e.attr("name")+e.attr("queue")+e.attr("topic") == "":
+	case f.Destination.Name == "" && e.attr("physicalName")+e.attr("name")+e.attr("queue")+e.attr("topic") == "":
 		l.finding(e, Refused, "the element names no destination")
-	case f.Name == "": // the name was already refused
+	case f.Destination.Name == "": // the name was already refused
 	default:
-		f.Line = e.line
+		l.checkSelector(e, f)
 		c.Forward = append(c.Forward, f)
+	}
+}
+
+// checkSelector records an invalid filter for Messaging.SelectorError.
+func (l *loader) checkSelector(e *element, f policy.Forward) {
+	if _, err := selector.Parse(f.Selector); err != nil {
+		m := &l.target.cfg.Messaging
+		m.selectorErrors = append(m.selectorErrors,
+			fmt.Errorf("%s: refused: <filteredDestination %s=%q>: %w", l.report.At(e.line), f.Destination.Kind, f.Destination.Name, err))
 	}
 }
 
@@ -109,7 +122,7 @@ func (l *loader) mirror(e *element, path string) {
 	if v := &l.target.cfg.Messaging.Virtual; v.Mirror != nil {
 		v.EarlierMirrors = append(v.EarlierMirrors, *v.Mirror)
 	}
-	m := Mirror{Line: e.line, Stage: max(l.stages-1, 0)}
+	m := policy.Mirror{Said: l.report.At(e.line), Stage: max(l.stages-1, 0)}
 	l.target.mirror = &m
 	defer func() { l.target.mirror = nil }()
 	setDefaults(&l.target, "mirroredQueue.")
@@ -122,10 +135,10 @@ func (l *loader) routing() {
 	m := &l.target.cfg.Messaging
 	if l.interceptorsLine == 0 {
 		if m.useVirtualTopics {
-			m.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*.", Original: true}}
+			m.Virtual.Topics = []policy.VirtualTopic{policy.DefaultVirtualTopic()}
 		}
 		if m.useMirroredQueues {
-			m.Virtual.Mirror = &Mirror{Prefix: "VirtualTopic.Mirror."}
+			m.Virtual.Mirror = &policy.Mirror{Prefix: "VirtualTopic.Mirror."}
 		}
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
@@ -34,14 +35,16 @@ type setter func(t *target, text string) (note string, err error)
 type target struct {
 	cfg         *Config
 	conn        *Connector
-	policy      *Policy
+	policy      *policy.Policy
 	interceptor headerInterceptor
-	chain       HeaderInterceptor // the header interceptors read so far for the current policy
-	redelivery  *Redelivery
-	topic       *VirtualTopic
-	composite   *Composite
-	forward     *Forward
-	mirror      *Mirror
+	chain       policy.Interceptor // the combined effect of the header interceptors read so far for the current policy
+	redelivery  *policy.Redelivery
+	exponential bool           // useExponentialBackOff of the current redelivery; its BackOff has no effect without it
+	said        map[string]int // the lines of the attributes that the current policy or redelivery sets, by the last part of their keys
+	topic       *policy.VirtualTopic
+	composite   *policy.Composite
+	forward     *policy.Forward
+	mirror      *policy.Mirror
 	access      accessState
 	account     *account
 	permission  *access.Entry
@@ -109,11 +112,9 @@ func (k *Key) scoped() bool {
 // recordLine records the line on which an attribute of a policy was set.
 func (t *target) recordLine(k *Key) {
 	scope, name, _ := strings.Cut(k.Name, ".")
-	switch {
-	case scope == "policy" && t.policy != nil:
-		t.policy.Said[name] = t.line
-	case scope == "redelivery" && t.redelivery != nil:
-		t.redelivery.Said[name] = t.line
+	ofPolicy, ofRedelivery := scope == "policy" && t.policy != nil, scope == "redelivery" && t.redelivery != nil
+	if ofPolicy || ofRedelivery {
+		t.said[name] = t.line
 	}
 }
 
@@ -124,18 +125,11 @@ func newConnector(name, scheme string) Connector {
 	return c
 }
 
-// PolicyOf returns the policy of a policyEntry that sets no attributes.
-func PolicyOf(kind Kind, pattern string) Policy {
-	p := Policy{Kind: kind, Pattern: pattern, Said: Said{}}
-	setDefaults(&target{policy: &p}, "policy.")
-	return p
-}
-
 // Setters for the value types.
 
-func text(field func(*target) *string) setter {
+func text[T ~string](field func(*target) *T) setter {
 	return func(t *target, s string) (string, error) {
-		*field(t) = strings.TrimSpace(s)
+		*field(t) = T(strings.TrimSpace(s))
 		return "", nil
 	}
 }
@@ -161,18 +155,18 @@ func words(field func(*target) *string, allowed ...string) setter {
 	}
 }
 
-func integer(field func(*target) *int, lo, hi int) setter {
+func integer[T int | int64](field func(*target) *T, lo, hi int) setter {
 	return func(t *target, s string) (string, error) {
 		n, err := parseInt(s, lo, hi)
 		if err != nil {
 			return "", outOfRange(err, s, int64(lo), int64(hi))
 		}
-		*field(t) = n
+		*field(t) = T(n)
 		return "", nil
 	}
 }
 
-func size(field func(*target) *int64, lo, hi int64) setter {
+func size[T int | int64](field func(*target) *T, lo, hi int64) setter {
 	return func(t *target, s string) (string, error) {
 		n, err := parseBytes(s)
 		if err != nil {
@@ -181,7 +175,7 @@ func size(field func(*target) *int64, lo, hi int64) setter {
 		if n == 0 && lo > 0 || n > hi {
 			return "", rangeError{fmt.Errorf("%q is out of range: expected %s to %s", s, FormatBytes(lo), FormatBytes(hi)), fmt.Sprint(min(max(n, lo), hi))}
 		}
-		if *field(t) = max(n, lo); n < lo {
+		if *field(t) = T(max(n, lo)); n < lo {
 			return fmt.Sprintf("raised to the minimum of %s", FormatBytes(lo)), nil
 		}
 		return "", nil

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/base/java"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
@@ -84,10 +85,10 @@ var messagingKeys = []Key{
 		Doc: "A queue or topic that is created at startup."},
 
 	{Name: "messaging.sendToDlqIfMaxRetriesExceeded", XML: []string{pathRedeliveryPlugin + "@sendToDlqIfMaxRetriesExceeded"},
-		Type: "true or false", Default: "true", set: setDropLine(func(m *Messaging) *int { return &m.DropExceeded }),
+		Type: "true or false", Default: "true", set: setDropLine(func(s *policy.Set) *string { return &s.DropExceeded }),
 		Doc: "Whether a message that exceeds the limit of its `redeliveryPolicy` is dead-lettered. Otherwise it is dropped."},
 	{Name: "messaging.fallbackToDeadLetter", XML: []string{pathRedeliveryPlugin + "@fallbackToDeadLetter"},
-		Type: "true or false", Default: "true", set: setDropLine(func(m *Messaging) *int { return &m.DropUnmatched }),
+		Type: "true or false", Default: "true", set: setDropLine(func(s *policy.Set) *string { return &s.DropUnmatched }),
 		Doc: "Whether a message that exceeds its redelivery limit is dead-lettered if no `redeliveryPolicy` matches its destination. Otherwise it is dropped."},
 
 	{Name: "messaging.zeroExpirationOverride", XML: []string{pathStamp + "@zeroExpirationOverride"},
@@ -109,13 +110,13 @@ var messagingKeys = []Key{
 		Type: "true or false", Without: "producers choose the delivery mode", set: setForce,
 		Doc: "`true` makes every message persistent, and `false` makes every message non-persistent. The plugin without this attribute means `false`."},
 	{Name: "messaging.dropAll", XML: []string{pathDrop + "@dropAll"},
-		Type: "true or false", Without: "`true` with the plugin", set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.All }),
+		Type: "true or false", Without: "`true` with the plugin", set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Policies.Drop.All }),
 		Doc: "Whether dead-lettered messages of all destinations are discarded."},
 	{Name: "messaging.dropTemporaryQueues", XML: []string{pathDrop + "@dropTemporaryQueues"},
-		Type: "true or false", Without: "`true` with the plugin", set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.TempQueues }),
+		Type: "true or false", Without: "`true` with the plugin", set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Policies.Drop.TempQueues }),
 		Doc: "Whether dead-lettered messages of temporary queues are discarded."},
 	{Name: "messaging.dropTemporaryTopics", XML: []string{pathDrop + "@dropTemporaryTopics"},
-		Type: "true or false", Without: "`true` with the plugin", set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.TempTopics }),
+		Type: "true or false", Without: "`true` with the plugin", set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Policies.Drop.TempTopics }),
 		Doc: "Whether dead-lettered messages of temporary topics are discarded."},
 	{Name: "messaging.dropOnly", XML: []string{pathDrop + "@dropOnly"},
 		Type: "list of regular expressions, separated by spaces", Without: "none", set: setDropOnly,
@@ -169,15 +170,17 @@ const maxName = 1024
 // setDropLine returns a setter for a boolean attribute whose value false makes the broker drop
 // messages instead of dead-lettering them. The setter stores the attribute's line number for false,
 // and 0 for true.
-func setDropLine(field func(*Messaging) *int) setter {
+func setDropLine(field func(*policy.Set) *string) setter {
 	return func(t *target, s string) (string, error) {
 		keep, err := parseBool(s)
 		if err != nil {
 			return "", err
 		}
-		if *field(&t.cfg.Messaging) = t.line; keep {
-			*field(&t.cfg.Messaging) = 0
+		location := ""
+		if !keep {
+			location = t.cfg.Report().At(t.line)
 		}
+		*field(&t.cfg.Messaging.Policies) = location
 		return "", nil
 	}
 }
@@ -207,7 +210,7 @@ func setPathSeparator(t *target, s string) (string, error) {
 	} else if utf8.RuneCountInString(s) != 1 || strings.ContainsAny(s, ",*>") {
 		return "", fmt.Errorf("%q is not a path separator: expected one character other than a comma, * and >, or none", clip(s))
 	}
-	t.cfg.Messaging.PathSeparators = s
+	t.cfg.Messaging.Virtual.PathSeparators = s
 	return "", nil
 }
 
@@ -220,6 +223,6 @@ func setDropOnly(t *target, s string) (string, error) {
 		}
 		only = append(only, re)
 	}
-	t.cfg.Messaging.Drop.Only = only
+	t.cfg.Messaging.Policies.Drop.Only = only
 	return "", nil
 }

@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"strings"
+
+	"github.com/quorate/quorate/internal/message"
 )
 
 // forwardParents are the paths of the forwardTo elements of composite destinations.
@@ -41,7 +43,7 @@ var routingKeys = []Key{
 		Doc: "Whether the copies of a message name the queue as their destination and the topic as their original destination. With `false`, their destination is the topic."},
 
 	{Name: "composite.name", XML: []string{pathCompositeQueue + "@name", pathCompositeTopic + "@name"}, Type: "pattern", Without: "required",
-		set: pattern(func(t *target) *string { return &t.composite.Name }),
+		set: pattern(func(t *target) *string { return &t.composite.Destination.Name }),
 		Doc: "Queue or topic whose messages are forwarded."},
 	{Name: "composite.forwardOnly", XML: []string{pathCompositeQueue + "@forwardOnly", pathCompositeTopic + "@forwardOnly"}, Type: "true or false", Default: "true",
 		set: boolean(func(t *target) *bool { return &t.composite.ForwardOnly }),
@@ -108,6 +110,6 @@ func setForward(t *target, s string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	t.forward.Destination = Destination{Kind: t.kind, Name: name, Line: t.line}
+	t.forward.Destination = message.Destination{Kind: messageKinds[t.kind], Name: name}
 	return nameWarning(name), nil
 }

@@ -136,6 +136,8 @@ type loader struct {
 	encrypted encryption
 	tlsUses   []tlsUse
 
+	entries entryLines
+
 	stages           int // the <virtualDestinationInterceptor> elements that were read
 	interceptorsLine int // line of <destinationInterceptors>, 0 if there are none
 }

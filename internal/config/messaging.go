@@ -1,27 +1,24 @@
 package config
 
 import (
-	"regexp"
+	"errors"
 	"time"
+
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 // Messaging configures how the broker handles messages. Resource limits are in Usage.
 type Messaging struct {
-	Policies      []Policy // in file order; only one match applies
-	DefaultPolicy *Policy  // applies if no policy matches; nil means the defaults
+	Policies policy.Set
 
-	Redeliveries      []Redelivery // entries of the redeliveryPlugin, matched like the policies
-	DefaultRedelivery *Redelivery
-	DropExceeded      int // line of sendToDlqIfMaxRetriesExceeded="false"; 0 if not set
-	DropUnmatched     int // line of fallbackToDeadLetter="false"; 0 if not set
-	Drop              Drop
+	// Virtual follows from useVirtualTopics and useMirroredQueues if the file has no <destinationInterceptors>.
+	// Its Topics are exactly those in effect, so nil means none.
+	Virtual policy.Virtual
 
 	Destinations []Destination // created at startup
-	Virtual      Virtual
 
-	SelectorCache  SelectorCache
-	PathSeparators string // each of these characters in a destination's name becomes a dot
-	separatorOff   bool
+	SelectorCache SelectorCache
+	separatorOff  bool
 
 	Scheduler  bool
 	NoDurables bool // durable subscriptions are refused
@@ -36,34 +33,19 @@ type Messaging struct {
 	PurgeSweep   int           // destinations deleted per scan; 0 means no limit
 	IdleDurables time.Duration // how long a durable subscription may have no consumer before it is deleted; 0 means no limit
 
-	Stamp Stamp
-	Force string // forced delivery mode: persistent, nonPersistent, or empty to let producers choose
+	Stamp policy.Stamp // the timeStampingBrokerPlugin
+	Force string       // forced delivery mode: persistent, nonPersistent, or empty to let producers choose
 
 	AdviseAnonymous bool // anonymousProducerAdvisorySupport
 
 	useVirtualTopics, useMirroredQueues bool
 
-	interceptors map[Destination]HeaderInterceptor // by the kind and pattern of their policy
-}
-
-// Drop configures the discardingDLQBrokerPlugin, which discards the dead-lettered messages of some
-// destinations.
-type Drop struct {
-	All        bool
-	TempQueues bool
-	TempTopics bool
-	Only       []*regexp.Regexp // matched against whole destination names
-	Line       int              // 0: there is no such plugin
-}
-
-// Stamp is the timeStampingBrokerPlugin.
-type Stamp struct {
-	On         bool
-	FutureOnly bool
-	ZeroTTL    time.Duration // time to live for messages that have none; 0 means no expiry
-	MaxTTL     time.Duration // 0 means no limit
-	Network    bool          // messages from other brokers are stamped, too
+	selectorErrors []error
 }
 
 // SeparatorOff reports whether pathSeparator is "none", with which an operator confirms the removal of a path separator.
 func (m *Messaging) SeparatorOff() bool { return m.separatorOff }
+
+// SelectorError names the filters of composite destinations whose selectors are invalid, or is nil. Load
+// accepts such a file, but no broker can run with it.
+func (m *Messaging) SelectorError() error { return errors.Join(m.selectorErrors...) }

@@ -1,5 +1,7 @@
 package config
 
+import "github.com/quorate/quorate/internal/broker/policy"
+
 // stamp reads the timeStampingBrokerPlugin.
 func (l *loader) stamp(e *element, path string) {
 	l.target.cfg.Messaging.Stamp.On = true
@@ -8,9 +10,9 @@ func (l *loader) stamp(e *element, path string) {
 
 // drop reads the discardingDLQBrokerPlugin, which by default discards all dead-lettered messages.
 func (l *loader) drop(e *element, path string) {
-	l.target.cfg.Messaging.Drop = Drop{All: true, TempQueues: true, TempTopics: true, Line: e.line}
+	l.target.cfg.Messaging.Policies.Drop = policy.Drop{All: true, TempQueues: true, TempTopics: true, Said: l.report.At(e.line)}
 	l.attributesAndChildren(e, path)
-	if d := l.target.cfg.Messaging.Drop; d.All {
+	if d := l.target.cfg.Messaging.Policies.Drop; d.All {
 		l.report.add(Finding{Line: e.line, What: "discardingDLQBrokerPlugin dropAll", Warning: true,
 			Reason: "undeliverable messages of all destinations are discarded, regardless of the other attributes"})
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 // defaultEntries maps the path of each default entry to the path of an ordinary entry, whose keys
@@ -20,30 +22,47 @@ var defaultEntries = map[string]string{
 // them.
 const maxPolicies = 10_000
 
+// entryLines lists the patterns of the entries that were read, with the lines of their elements.
+type entryLines struct {
+	policies, redeliveries []Destination
+	defaultPolicy          int
+}
+
+// entryDefaults returns the policy of a policyEntry that sets no attributes.
+func entryDefaults() (p policy.Policy) {
+	setDefaults(&target{policy: &p, said: map[string]int{}}, "policy.")
+	return p
+}
+
 // policyEntry reads a policy. A policy with several patterns is stored once for each pattern.
 func (l *loader) policyEntry(e *element, path string) {
 	isDefault := l.isDefault
-	p := PolicyOf("", "")
-	p.Line = e.line
-	l.target.policy, l.target.chain = &p, HeaderInterceptor{}
+	entry := policy.Entry{Policy: entryDefaults(), At: l.report.At(e.line), Said: map[string]string{}}
+	l.target.policy, l.target.chain, l.target.said = &entry.Policy, policy.Interceptor{}, map[string]int{}
 	defer func() { l.target.policy = nil }()
 	l.attributesAndChildren(l.withoutReplaced(e), path)
-	l.checkDependencies(e, &p)
-	m := &l.target.cfg.Messaging
+	l.checkDependencies(e, &entry.Policy)
+	entry.Interceptor = l.target.chain
+	l.locateAttributes(entry.Said)
+	set := &l.target.cfg.Messaging.Policies
 	if isDefault {
 		l.warnOfDefaultPattern(e)
-		m.DefaultPolicy = &p
-		m.setInterceptor(&p, l.target.chain)
+		set.Default, l.entries.defaultPolicy = &entry, e.line
 		return
 	}
 	for _, d := range l.matching(e) {
-		q := p
-		q.Kind, q.Pattern = d.Kind, d.Name
-		m.Policies = append(m.Policies, q)
-		m.setInterceptor(&q, l.target.chain)
+		entry.Kind, entry.Pattern, d.Line = messageKinds[d.Kind], d.Name, e.line
+		set.Entries, l.entries.policies = append(set.Entries, entry), append(l.entries.policies, d)
 	}
-	if len(m.Policies) > maxPolicies {
+	if len(set.Entries) > maxPolicies {
 		l.finding(e, Refused, fmt.Sprintf("more than %d policies", maxPolicies))
+	}
+}
+
+// locateAttributes adds the locations of the attributes that the current entry sets to said.
+func (l *loader) locateAttributes(said map[string]string) {
+	for name, line := range l.target.said {
+		said[name] = l.report.At(line)
 	}
 }
 
@@ -67,25 +86,26 @@ func (l *loader) withoutReplaced(e *element) *element {
 }
 
 // checkDependencies reports policy attributes that have no effect without another attribute.
-func (l *loader) checkDependencies(e *element, p *Policy) {
-	if line, ok := p.Said["consumersBeforeDispatchStarts"]; ok && p.ConsumersBeforeDispatch > 0 && p.TimeBeforeDispatch == 0 {
-		p.TimeBeforeDispatch, p.Said["timeBeforeDispatchStarts"] = time.Second, line // as ActiveMQ does
+func (l *loader) checkDependencies(e *element, p *policy.Policy) {
+	said := l.target.said
+	if line, ok := said["consumersBeforeDispatchStarts"]; ok && p.ConsumersBeforeDispatch > 0 && p.TimeBeforeDispatch == 0 {
+		p.TimeBeforeDispatch, said["timeBeforeDispatchStarts"] = time.Second, line // as ActiveMQ does
 	}
-	if p.Eviction == evictUnique && p.EvictionProperty == "" {
-		l.report.add(Finding{Line: p.Said["messageEvictionStrategy"], What: "<" + evictUnique + ">", Verdict: Refused, Reason: "the propertyName attribute is missing"})
+	if p.Eviction == policy.EvictUniqueProperty && p.EvictionProperty == "" {
+		l.report.add(Finding{Line: said["messageEvictionStrategy"], What: "<" + evictUnique + ">", Verdict: Refused, Reason: "the propertyName attribute is missing"})
 	}
-	_, evicts := p.Said["messageEvictionStrategy"]
+	_, evicts := said["messageEvictionStrategy"]
 	for _, w := range []struct {
 		attr   string
 		idle   bool
 		reason string
 	}{
 		{"gcInactiveDestinations", p.GCInactive && l.target.cfg.Messaging.PurgePeriod == 0, "no destination is deleted without schedulePeriodForDestinationPurge on <broker>"},
-		{"overflow", p.Overflow != "reject" && p.QueueMessages == 0 && p.QueueBytes == 0, "a queue is never full without maxQueueMessages or maxQueueBytes"},
+		{"overflow", p.Overflow != policy.OverflowReject && p.QueueMessages == 0 && p.QueueBytes == 0, "a queue is never full without maxQueueMessages or maxQueueBytes"},
 		{"messageEvictionStrategy", evicts && p.PendingLimit < 0 && p.PendingRate == 0, "no message is evicted without a pendingMessageLimitStrategy"},
 	} {
 		if w.idle {
-			l.report.add(Finding{Line: p.Said[w.attr], What: e.name + " " + w.attr, Warning: true, Reason: w.reason})
+			l.report.add(Finding{Line: said[w.attr], What: e.name + " " + w.attr, Warning: true, Reason: w.reason})
 		}
 	}
 }
@@ -101,7 +121,7 @@ func (l *loader) wrappedRecovery(e *element, _ string) {
 
 // limitBackOff adjusts MaxDelay to match ActiveMQ. In ActiveMQ, maximumRedeliveryDelay limits only
 // the exponential back-off, and never lowers a delay below redeliveryDelay.
-func (r *Redelivery) limitBackOff() {
+func limitBackOff(r *policy.Redelivery) {
 	switch {
 	case r.MaxDelay == 0 || r.MaxDelay >= r.Next:
 	case r.BackOff > 1:
@@ -111,35 +131,39 @@ func (r *Redelivery) limitBackOff() {
 	}
 }
 
-// redeliveryPolicy reads one entry of the redeliveryPlugin.
+// redeliveryPolicy reads one entry of the redeliveryPlugin. An omitted attribute gets the default of
+// redeliveryPolicy, not the value of the destination policy.
 func (l *loader) redeliveryPolicy(e *element, path string) {
 	isDefault := l.isDefault
-	r := Redelivery{Line: e.line, Said: Said{}}
-	l.target.redelivery = &r
+	r := policy.Redelivery{At: l.report.At(e.line), Said: map[string]string{}}
+	l.target.redelivery, l.target.said = &r, map[string]int{}
 	defer func() { l.target.redelivery = nil }()
 	setDefaults(&l.target, "redelivery.")
 	l.attributesAndChildren(e, path)
-	if !r.exponential {
+	if !l.target.exponential {
 		r.BackOff = 1
-		if line, ok := r.Said["backOffMultiplier"]; ok {
+		if line, ok := l.target.said["backOffMultiplier"]; ok {
 			l.report.add(Finding{Line: line, What: "redeliveryPolicy backOffMultiplier", Warning: true,
 				Reason: `without useExponentialBackOff="true" the delay does not grow`})
-			delete(r.Said, "backOffMultiplier")
+			delete(l.target.said, "backOffMultiplier")
 		}
 	}
-	r.limitBackOff()
-	m := &l.target.cfg.Messaging
+	limitBackOff(&r)
+	for _, name := range policy.RedeliveryNames() {
+		r.Said[name] = r.At + ", default of redeliveryPolicy"
+	}
+	l.locateAttributes(r.Said)
+	set := &l.target.cfg.Messaging.Policies
 	if isDefault {
 		l.warnOfDefaultPattern(e)
-		m.DefaultRedelivery = &r
+		set.DefaultRedelivery = &r
 		return
 	}
 	for _, d := range l.matching(e) {
-		s := r
-		s.Kind, s.Pattern = d.Kind, d.Name
-		m.Redeliveries = append(m.Redeliveries, s)
+		r.Kind, r.Pattern, d.Line = messageKinds[d.Kind], d.Name, e.line
+		set.Redelivery, l.entries.redeliveries = append(set.Redelivery, r), append(l.entries.redeliveries, d)
 	}
-	if len(m.Redeliveries) > maxPolicies {
+	if len(set.Redelivery) > maxPolicies {
 		l.finding(e, Refused, fmt.Sprintf("more than %d policies", maxPolicies))
 	}
 }
@@ -257,26 +281,20 @@ func (l *loader) entryDestinations(e *element) ([]Destination, error) {
 	return out, nil
 }
 
-// policies reports entries that never apply or whose patterns are probably mistakes.
+// policies completes the entries, and reports those that never apply or whose patterns are probably mistakes.
 func (l *loader) policies() {
-	m := &l.target.cfg.Messaging
-	var ps, rs []Destination
-	for _, p := range m.Policies {
-		ps = append(ps, Destination{Kind: p.Kind, Name: p.Pattern, Line: p.Line})
-	}
-	for _, r := range m.Redeliveries {
-		rs = append(rs, Destination{Kind: r.Kind, Name: r.Pattern, Line: r.Line})
-	}
-	l.entries("policyEntry", ps)
-	l.entries("redeliveryPolicy", rs)
-	if d := m.DefaultPolicy; d != nil && has(ps, Queue, ">") && has(ps, Topic, ">") {
-		l.report.add(Finding{Line: d.Line, What: "<defaultEntry>", Warning: true,
+	replaceInterceptors(l.target.cfg.Messaging.Policies.Entries)
+	all := &l.entries
+	l.checkPatterns("policyEntry", all.policies)
+	l.checkPatterns("redeliveryPolicy", all.redeliveries)
+	if all.defaultPolicy > 0 && has(all.policies, Queue, ">") && has(all.policies, Topic, ">") {
+		l.report.add(Finding{Line: all.defaultPolicy, What: "<defaultEntry>", Warning: true,
 			Reason: `there are entries with queue=">" and topic=">", so the default entry applies only to temporary destinations`})
 	}
 }
 
-// entries checks the patterns of one map.
-func (l *loader) entries(element string, ds []Destination) {
+// checkPatterns checks the patterns of one map.
+func (l *loader) checkPatterns(element string, ds []Destination) {
 	later := map[Destination]int{} // lines, by kind and pattern
 	for i := len(ds) - 1; i >= 0; i-- {
 		d := ds[i]

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/message"
 )
 
 func inPolicy(inside string) string {
@@ -25,30 +28,30 @@ func TestSettingsThatPreventLossAreRead(t *testing.T) {
 		`<plugins><bean class="org.apache.activemq.plugin.SubQueueSelectorCacheBrokerPlugin"><property name="ignoreWildcardSelectors" value="true"/></bean></plugins>`: func(m *Messaging) bool {
 			return m.SelectorCache == SelectorCache{Enabled: true, IgnoreWildcards: true}
 		},
-		`<plugins><destinationPathSeparatorPlugin/></plugins>`:                         func(m *Messaging) bool { return m.PathSeparators == "/" },
-		`<plugins><destinationPathSeparatorPlugin pathSeparator="|"/></plugins>`:       func(m *Messaging) bool { return m.PathSeparators == "|" },
-		`<plugins><timeStampingBrokerPlugin processNetworkMessages="true"/></plugins>`: func(m *Messaging) bool { return m.Stamp == Stamp{On: true, Network: true} },
+		`<plugins><destinationPathSeparatorPlugin/></plugins>`:                         func(m *Messaging) bool { return m.Virtual.PathSeparators == "/" },
+		`<plugins><destinationPathSeparatorPlugin pathSeparator="|"/></plugins>`:       func(m *Messaging) bool { return m.Virtual.PathSeparators == "|" },
+		`<plugins><timeStampingBrokerPlugin processNetworkMessages="true"/></plugins>`: func(m *Messaging) bool { return m.Stamp == policy.Stamp{On: true, Network: true} },
 		inPolicy(`<messageInterceptorStrategy><headerMessageInterceptorStrategy forceDeliveryMode="true" forceExpiration="true" expirationCeiling="1000"/></messageInterceptorStrategy>`): func(m *Messaging) bool {
-			return reflect.DeepEqual(m.HeaderInterceptor(&m.Policies[0]), HeaderInterceptor{ForcePersistent: true, Stamps: []Stamp{{On: true, MaxTTL: time.Second}}})
+			return reflect.DeepEqual(m.Policies.Entries[0].Interceptor, policy.Interceptor{ForcePersistent: true, Stamps: []policy.Stamp{{On: true, MaxTTL: time.Second}}})
 		},
 		inPolicy(`<messageInterceptorStrategy><headerMessageInterceptorStrategy forceDeliveryMode="true" persistent="false"/></messageInterceptorStrategy>`): func(m *Messaging) bool {
-			return reflect.DeepEqual(m.HeaderInterceptor(&m.Policies[0]), HeaderInterceptor{})
+			return reflect.DeepEqual(m.Policies.Entries[0].Interceptor, policy.Interceptor{})
 		},
 		inPolicy(`<subscriptionRecoveryPolicy><retainedMessageSubscriptionRecoveryPolicy><wrapped><fixedCountSubscriptionRecoveryPolicy maximumSize="7"/></wrapped></retainedMessageSubscriptionRecoveryPolicy></subscriptionRecoveryPolicy>`): func(m *Messaging) bool {
-			return m.Policies[0].Recovery == recoverCount && m.Policies[0].RecoverySize == 7
+			return m.Policies.Entries[0].Policy.Recovery == policy.RecoverCount && m.Policies.Entries[0].Policy.RecoverySize == 7
 		},
 		`<plugins><redeliveryPlugin><redeliveryPolicyMap><redeliveryPolicyMap><defaultEntry><redeliveryPolicy redeliveryDelay="60000" maximumRedeliveryDelay="1000"/></defaultEntry></redeliveryPolicyMap></redeliveryPolicyMap></redeliveryPlugin></plugins>`: func(m *Messaging) bool {
-			return m.DefaultRedelivery.Next == time.Minute && m.DefaultRedelivery.MaxDelay == 0
+			return m.Policies.DefaultRedelivery.Next == time.Minute && m.Policies.DefaultRedelivery.MaxDelay == 0
 		},
 		`<destinationPolicy><policyMap><entries><policyEntry queue="q" queuePrefetch="7"/></entries></policyMap></destinationPolicy>`: func(m *Messaging) bool {
-			return len(m.Policies) == 1 && m.Policies[0].Pattern == "q" && m.Policies[0].Said["queuePrefetch"] > 0
+			return len(m.Policies.Entries) == 1 && m.Policies.Entries[0].Pattern == "q" && m.Policies.Entries[0].Said["queuePrefetch"] != ""
 		},
 		redeliveries + `<entries><redeliveryPolicy queue="q" maximumRedeliveries="3"/></entries>` + redeliveriesEnd: func(m *Messaging) bool {
-			return len(m.Redeliveries) == 1 && m.Redeliveries[0].Pattern == "q" && m.Redeliveries[0].Max == 3
+			return len(m.Policies.Redelivery) == 1 && m.Policies.Redelivery[0].Pattern == "q" && m.Policies.Redelivery[0].Max == 3
 		},
 		inVirtualDestinations(`<compositeQueue name="c"><forwardTo><bean class="org.apache.activemq.command.ActiveMQTopic"><constructor-arg value="t"/></bean></forwardTo></compositeQueue>`): func(m *Messaging) bool {
 			to := m.Virtual.Composites[0].Forward
-			return len(to) == 1 && to[0].Kind == Topic && to[0].Name == "t"
+			return len(to) == 1 && to[0].Destination == message.Destination{Kind: message.Topic, Name: "t"}
 		},
 	} {
 		if m := readMessaging(t, "", text); !holds(m) {
@@ -85,10 +88,10 @@ func TestInterceptorChain(t *testing.T) {
 	const strategies = `<headerMessageInterceptorStrategy forceDeliveryMode="true" persistent="false" forceExpiration="true" zeroExpirationOverride="5000"/>
 		<chainMessageInterceptorStrategy><messageStrategies><headerMessageInterceptorStrategy forceDeliveryMode="true"/></messageStrategies></chainMessageInterceptorStrategy>
 		<headerMessageInterceptorStrategy forceExpiration="true" expirationCeiling="1000"/>`
-	want := HeaderInterceptor{ForcePersistent: true, Stamps: []Stamp{{On: true, ZeroTTL: 5 * time.Second}, {On: true, MaxTTL: time.Second}}}
+	want := policy.Interceptor{ForcePersistent: true, Stamps: []policy.Stamp{{On: true, ZeroTTL: 5 * time.Second}, {On: true, MaxTTL: time.Second}}}
 	for _, chain := range []string{strategies, "<messageStrategies>" + strategies + "</messageStrategies>"} {
 		m := readMessaging(t, "", inPolicy("<messageInterceptorStrategy><chainMessageInterceptorStrategy>"+chain+"</chainMessageInterceptorStrategy></messageInterceptorStrategy>"))
-		if got := m.HeaderInterceptor(&m.Policies[0]); !reflect.DeepEqual(got, want) {
+		if got := m.Policies.Entries[0].Interceptor; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", chain, got, want)
 		}
 	}
@@ -136,7 +139,7 @@ func TestVirtualDestSubs(t *testing.T) {
 func TestHarmlessValuesAreAccepted(t *testing.T) {
 	m := readMessaging(t, `schedulePeriodForDestinationPurge="9223372036854775807"`, `<destinations><queue physicalName="a, b.>"/></destinations>`+
 		policyMap+`<policyEntry queue="q" maxExpirePageSize="0" expireMessagesPeriod="-5" memoryLimit="9223372036854775807"/>`+policyMapEnd)
-	if p := m.Policies[0]; p.ExpirePage != 0 || p.ExpirePeriod != 0 || m.PurgePeriod != maxPolicyDuration {
+	if p := m.Policies.Entries[0].Policy; p.ExpirePage != 0 || p.ExpirePeriod != 0 || m.PurgePeriod != maxPolicyDuration {
 		t.Errorf("the policy is %+v, and the purge period %v", p, m.PurgePeriod)
 	}
 	if d := m.Destinations; len(d) != 2 || d[1].Name != "b.>" {

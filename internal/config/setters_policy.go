@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 // policyText returns the key for a text attribute of individualDeadLetterStrategy.
-func policyText(name, def string, field func(*Policy) *string, doc string) Key {
+func policyText(name, def string, field func(*policy.Policy) *string, doc string) Key {
 	k := Key{Name: name, XML: []string{pathIndividual + "@" + name}, Type: "text", Default: def, Doc: doc,
 		set: text(func(t *target) *string { return field(t.policy) })}
 	if def == "" {
@@ -16,13 +18,13 @@ func policyText(name, def string, field func(*Policy) *string, doc string) Key {
 	return onPolicy(k)
 }
 
-func policySize(name, def string, lo int64, field func(*Policy) *int64, doc string) Key {
+func policySize[T int | int64](name, def string, lo int64, field func(*policy.Policy) *T, doc string) Key {
 	return onPolicy(Key{Name: name, Type: "size", Default: def, Doc: doc,
-		set: size(func(t *target) *int64 { return field(t.policy) }, lo, tib)})
+		set: size(func(t *target) *T { return field(t.policy) }, lo, tib)})
 }
 
 // inverted returns a setter for a boolean attribute that is the negation of its field.
-func inverted(field func(*Policy) *bool) setter {
+func inverted(field func(*policy.Policy) *bool) setter {
 	return func(t *target, s string) (string, error) {
 		b, err := parseBool(s)
 		if err != nil {
@@ -34,10 +36,10 @@ func inverted(field func(*Policy) *bool) setter {
 }
 
 // recordImplied records that the current element also sets the named attribute.
-func (t *target) recordImplied(name string) { t.policy.Said[name] = t.line }
+func (t *target) recordImplied(name string) { t.said[name] = t.line }
 
 func setDeadLetterStrategy(t *target, element string) (string, error) {
-	t.policy.DeadLetter.Kind = strings.TrimSuffix(element, "DeadLetterStrategy")
+	t.policy.DeadLetter.Kind = policy.DeadLetterKind(strings.TrimSuffix(element, "DeadLetterStrategy"))
 	return "", nil
 }
 
@@ -51,8 +53,8 @@ func setDeadLetterQueue(t *target, s string) (string, error) {
 }
 
 func setOverflow(t *target, s string) (string, error) {
-	for _, w := range []string{"reject", "dropOldest"} {
-		if strings.EqualFold(strings.TrimSpace(s), w) {
+	for _, w := range []policy.Overflow{policy.OverflowReject, policy.OverflowDropOldest} {
+		if strings.EqualFold(strings.TrimSpace(s), string(w)) {
 			t.policy.Overflow = w
 			return "", nil
 		}
@@ -62,7 +64,7 @@ func setOverflow(t *target, s string) (string, error) {
 
 // setRecovery sets the recovery policy and ActiveMQ's default size or duration for it.
 func setRecovery(t *target, element string) (string, error) {
-	t.policy.Recovery = element
+	t.policy.Recovery = policy.Recovery(element)
 	switch element {
 	case recoverCount:
 		t.policy.RecoverySize = 100

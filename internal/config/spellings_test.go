@@ -40,12 +40,12 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		return `<persistenceAdapter><replicatedLevelDB ` + attrs + `/></persistenceAdapter>`
 	}
 	loads := func(*Config) bool { return true }
-	onePolicy := func(c *Config) bool { return len(c.Messaging.Policies) == 1 }
+	onePolicy := func(c *Config) bool { return len(c.Messaging.Policies.Entries) == 1 }
 	permissions := func(inside string) string {
 		return `<plugins><simpleAuthenticationPlugin/><authorizationPlugin><map><authorizationMap>` + inside + `</authorizationMap></map></authorizationPlugin></plugins>`
 	}
 	topicDLQ := inPolicy(shared(`<deadLetterQueue><topic physicalName="private"/></deadLetterQueue>`))
-	ownDLQ := func(c *Config) bool { return c.Messaging.Policies[0].DeadLetter.Queue == "own" }
+	ownDLQ := func(c *Config) bool { return c.Messaging.Policies.Entries[0].Policy.DeadLetter.Queue == "own" }
 	closed := func(c *Config) bool {
 		for _, s := range c.Report().Effective() {
 			if s.Name == "login.anonymousAccessAllowed" {
@@ -61,20 +61,20 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 	}{
 		"referenced destination": {beside: `<queue id="q" physicalName="own"/>`, inside: policyEntries(`<policyEntry destination="#q"/>`),
 			holds: func(c *Config) bool {
-				return len(c.Messaging.Policies) == 1 && c.Messaging.Policies[0].Pattern == "own"
+				return len(c.Messaging.Policies.Entries) == 1 && c.Messaging.Policies.Entries[0].Pattern == "own"
 			}},
 		"two destinations": {inside: policyEntries(`<policyEntry><destination><queue physicalName="a,b"/></destination></policyEntry>`),
-			holds: func(c *Config) bool { return len(c.Messaging.Policies) == 2 }},
+			holds: func(c *Config) bool { return len(c.Messaging.Policies.Entries) == 2 }},
 		"expression as pattern": {inside: policyEntries(`<policyEntry queue="#{names.orders}"/>`), refusal: "expression"},
 		"list of policies":      {inside: policyEntries(`<list><policyEntry queue="q"/></list>`), holds: onePolicy},
 		"alias of a strategy":   {inside: inPolicy(`<deadLetterStrategy><ref bean="alias"/></deadLetterStrategy>`), refusal: "<ref>"},
 		"custom dispatch":       {inside: inPolicy(`<dispatchPolicy><bean class="com.example.Tenants"/></dispatchPolicy>`), refusal: "<bean>"},
 		"harmless elements":     {inside: inPolicy(`<topicPrefetch>1</topicPrefetch><slowConsumerStrategy><bean class="com.example.Slow"/></slowConsumerStrategy>`), holds: loads},
 		"discarding bean": {inside: inPolicy(`<deadLetterStrategy><bean class="org.apache.activemq.broker.region.policy.DiscardingDeadLetterStrategy"/></deadLetterStrategy>`),
-			holds: func(c *Config) bool { return c.Messaging.Policies[0].DeadLetter.Kind == "discarding" }},
+			holds: func(c *Config) bool { return c.Messaging.Policies.Entries[0].Policy.DeadLetter.Kind == "discarding" }},
 		"DLQ as bean":           {inside: inPolicy(shared(`<deadLetterQueue>` + queueBean + `</deadLetterQueue>`)), holds: ownDLQ},
 		"startup queue as bean": {inside: `<destinations>` + queueBean + `</destinations>`, holds: func(c *Config) bool { return len(c.Messaging.Destinations) == 1 }},
-		"repeated strategy":     {inside: inPolicy(expiring("5") + shared("")), holds: func(c *Config) bool { return c.Messaging.Policies[0].DeadLetter.Expiration == 0 }},
+		"repeated strategy":     {inside: inPolicy(expiring("5") + shared("")), holds: func(c *Config) bool { return c.Messaging.Policies.Entries[0].Policy.DeadLetter.Expiration == 0 }},
 		"month":                 {inside: inPolicy(expiring("P1M")), refusal: "not a duration"},
 		"thousands":             {inside: inPolicy(expiring("86,400s")), refusal: "not a duration"},
 		"attribute as element":  {inside: `<plugins><forcePersistencyModeBrokerPlugin><persistenceFlag>true</persistenceFlag></forcePersistencyModeBrokerPlugin></plugins>`, refusal: "attribute"},

@@ -285,14 +285,6 @@ func (l *loader) missingBrokerHint(root *element) string {
 	return ""
 }
 
-// At formats a line number of the configuration as [Report.At] does.
-func (c *Config) At(line int) string {
-	if c.report == nil {
-		return (&Report{File: c.File}).At(line)
-	}
-	return c.report.At(line)
-}
-
 // line formats a line number for use in a sentence.
 func (r *Report) line(n int) string {
 	text := fmt.Sprintf("line %d", n%fileLineStride)

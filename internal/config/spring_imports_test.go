@@ -25,8 +25,8 @@ func TestImports(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := cfg.Messaging.Policies; cfg.BrokerName != "harbour" || len(p) != 1 || p[0].QueuePrefetch != 7 || cfg.At(p[0].Line) != "policies.xml:4" {
-		t.Errorf("got %q and %+v at %s", cfg.BrokerName, p, cfg.At(p[0].Line))
+	if p := cfg.Messaging.Policies.Entries; cfg.BrokerName != "harbour" || len(p) != 1 || p[0].Policy.QueuePrefetch != 7 || p[0].At != "policies.xml:4" {
+		t.Errorf("got %q and %+v at %s", cfg.BrokerName, p, p[0].At)
 	}
 	var ignored []string
 	for _, f := range report.Findings {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/internal/message"
 )
 
 // TestPaths parses paths in the notations of other systems.
@@ -109,7 +111,7 @@ func TestForeignSyntax(t *testing.T) {
 		}
 	}
 	cfg, report := reportOf(t, "<broker>"+strings.Replace(policy, "%", `<policyEntry queuePrefetch="3"><destination><queue physicalName="a.>"/><topic physicalName="b"/></destination></policyEntry>`, 1)+"</broker>")
-	if cfg == nil || len(cfg.Messaging.Policies) != 2 || cfg.Messaging.Policies[0].Pattern != "a.>" || cfg.Messaging.Policies[1].Kind != Topic {
+	if cfg == nil || len(cfg.Messaging.Policies.Entries) != 2 || cfg.Messaging.Policies.Entries[0].Pattern != "a.>" || cfg.Messaging.Policies.Entries[1].Kind != message.Topic {
 		t.Errorf("an entry with <destination>: %+v: %s", cfg, report)
 	}
 }

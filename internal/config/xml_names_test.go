@@ -84,8 +84,8 @@ func TestNamesAreCaseInsensitive(t *testing.T) {
 	if cfg.BrokerName != "b" || cfg.Store.Dir != "/d" || cfg.Usage.Store != gib || m.Force != "persistent" || len(cfg.Transports) != 1 {
 		t.Errorf("got %+v", cfg)
 	}
-	if len(m.Policies) != 1 || m.Policies[0].Pattern != "telemetry.>" || m.Policies[0].QueueMessages != 2 || m.DefaultPolicy.QueuePrefetch != 3 {
-		t.Errorf("policies %+v, default %+v", m.Policies, m.DefaultPolicy)
+	if len(m.Policies.Entries) != 1 || m.Policies.Entries[0].Pattern != "telemetry.>" || m.Policies.Entries[0].Policy.QueueMessages != 2 || m.Policies.Default.Policy.QueuePrefetch != 3 {
+		t.Errorf("policies %+v, default %+v", m.Policies.Entries, m.Policies.Default)
 	}
 	if c := m.Virtual.Composites; len(c) != 1 || c[0].ForwardOnly || len(c[0].Forward) != 1 || c[0].Forward[0].Selector != "a = 1" {
 		t.Errorf("composites %+v", c)
@@ -124,7 +124,7 @@ func TestPropertiesOfBeans(t *testing.T) {
 			t.Errorf("%s: %s", name, report)
 			continue
 		}
-		if r := cfg.Messaging.DefaultRedelivery; cfg.BrokerName != "b" || cfg.Store.Dir != "/d" || r == nil || r.Max != 4 || cfg.Access.Login.Find("ann") == nil {
+		if r := cfg.Messaging.Policies.DefaultRedelivery; cfg.BrokerName != "b" || cfg.Store.Dir != "/d" || r == nil || r.Max != 4 || cfg.Access.Login.Find("ann") == nil {
 			t.Errorf("%s: got %+v: %s", name, cfg, report)
 		}
 	}

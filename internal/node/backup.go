@@ -52,7 +52,7 @@ func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Inde
 		return 0, 0, nil, fmt.Errorf("use another node, because this one lacks data of the cluster: %s", problem)
 	}
 	at, term, membership, err := b.n.store.CheckpointBeside(ctx, dir)
-	if separators := b.n.cfg.Messaging.PathSeparators; err == nil && separators != "" {
+	if separators := b.n.cfg.Messaging.Virtual.PathSeparators; err == nil && separators != "" {
 		err = disk.ReplaceFile(b.n.env.FS, dir, disk.SeparatorsFile, []byte(separators), "backup")
 	}
 	return at, term, membership, err

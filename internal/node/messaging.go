@@ -18,15 +18,18 @@ import (
 // lines of the configuration file.
 func Messaging(cfg *config.Config) (master.Config, error) {
 	m := &cfg.Messaging
-	routes, err := virtual(cfg)
+	routes := m.Virtual
+	if routes.Topics == nil { // the master would use its default
+		routes.Topics = []policy.VirtualTopic{}
+	}
 	return master.Config{
-		Name: cfg.BrokerName, Policies: policies(cfg), Limits: brokerLimits(cfg), Bin: master.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
-		Destinations: destinations(m.Destinations),
+		Name: cfg.BrokerName, Policies: m.Policies, Limits: brokerLimits(cfg), Bin: master.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
+		Destinations: config.Destinations(m.Destinations),
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, AdviseAnonymous: m.AdviseAnonymous, UserIDs: m.UserIDs,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
-		Stamp: policy.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
+		Stamp: m.Stamp, Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
 		SelectorCache: master.SelectorCache(m.SelectorCache), Statistics: master.StatisticsPlugin{Enabled: m.Statistics, DataDirectory: cfg.DataDir},
-	}, err
+	}, m.SelectorError()
 }
 
 var persistence = map[string]master.Persistence{
@@ -81,20 +84,21 @@ const tempGrace = 10 * time.Second
 func (n *Node) logMessagingConfig() {
 	m := &n.cfg.Messaging
 	c := &n.running.Load().messaging
-	if len(m.Policies) > 0 || m.DefaultPolicy != nil {
-		n.log.Info("Destination policies are configured", "entries", len(m.Policies), "defaultEntry", m.DefaultPolicy != nil)
+	set := &m.Policies
+	if len(set.Entries) > 0 || set.Default != nil {
+		n.log.Info("Destination policies are configured", "entries", len(set.Entries), "defaultEntry", set.Default != nil)
 	}
-	if len(m.Redeliveries) > 0 || m.DefaultRedelivery != nil {
-		n.log.Info("Redelivery policies are configured", "entries", len(m.Redeliveries), "defaultEntry", m.DefaultRedelivery != nil)
+	if len(set.Redelivery) > 0 || set.DefaultRedelivery != nil {
+		n.log.Info("Redelivery policies are configured", "entries", len(set.Redelivery), "defaultEntry", set.DefaultRedelivery != nil)
 	}
 	n.log.Info("Virtual destinations are configured", "virtualTopics", len(c.Virtual.Topics),
 		"composites", len(c.Virtual.Composites), "mirroredQueues", c.Virtual.Mirror != nil)
 	if len(c.Destinations) > 0 {
 		n.log.Info("Startup destinations are configured", "destinations", len(c.Destinations))
 	}
-	if m.Drop.Line > 0 {
-		n.log.Info("Dead-lettered messages are discarded", "all", m.Drop.All, "temporaryQueues", m.Drop.TempQueues,
-			"temporaryTopics", m.Drop.TempTopics, "patterns", len(m.Drop.Only))
+	if set.Drop.Said != "" {
+		n.log.Info("Dead-lettered messages are discarded", "all", set.Drop.All, "temporaryQueues", set.Drop.TempQueues,
+			"temporaryTopics", set.Drop.TempTopics, "patterns", len(set.Drop.Only))
 	}
 	if c.GCPeriod > 0 {
 		n.log.Info("Deletion of inactive destinations is enabled", "period", c.GCPeriod)

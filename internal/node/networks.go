@@ -143,7 +143,7 @@ func bridgeTerms(c *config.Network) *bridge.Terms {
 		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit, ConduitQueue: c.ConduitQueue,
 		DynamicOnly: c.DynamicOnly, StaticOnly: c.StaticOnly, Temporary: c.Temporary, LowPriority: c.LowPriority, Priority: c.Priority, OnceQueues: c.OnceQueues, OnceTopics: c.OnceTopics,
 		User: c.User, Password: c.Password, RemoteUser: c.RemoteUser, RemotePassword: c.RemotePassword,
-		Excluded: destinations(c.Excluded), Included: destinations(c.Included), Static: destinations(c.Static), ForceDurable: destinations(c.ForceDurable), VirtualDemand: c.VirtualDemand,
+		Excluded: config.Destinations(c.Excluded), Included: config.Destinations(c.Included), Static: config.Destinations(c.Static), ForceDurable: config.Destinations(c.ForceDurable), VirtualDemand: c.VirtualDemand,
 		InitialDelay: c.InitialDelay, MaxDelay: c.MaxDelay, BackOff: c.BackOff, MaxAttempts: c.MaxAttempts, MinConnectTime: c.MinConnectTime,
 	}
 	if t.RemoteUser == "" {

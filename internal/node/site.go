@@ -344,7 +344,7 @@ func (f *standbySite) Status() console.Status {
 	out.Integrity, out.Damage.Problem = f.checks.get(), st.Damage
 	out.Site.Unknown, out.Site.Undated = !out.Ready, !st.Dated()
 	copied, _ := os.ReadFile(f.copiedFile(disk.SeparatorsFile)) // most sites have none
-	if m := &f.cfg.Messaging; strings.Trim(string(copied), m.PathSeparators) != "" && !m.SeparatorOff() {
+	if m := &f.cfg.Messaging; strings.Trim(string(copied), m.Virtual.PathSeparators) != "" && !m.SeparatorOff() {
 		out.Notes = append(out.Notes, fmt.Sprintf("this node would exit at its promotion, because it lacks the path separator %.20q of the primary site: add destinationPathSeparatorPlugin, and restart the node", copied))
 	}
 	if err := f.checkName(); err != nil {

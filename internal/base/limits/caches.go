@@ -25,7 +25,7 @@ var caches = []Limit{
 		Beyond: "The queues with the lowest load lose their history."},
 	{Resource: "History for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
 		Beyond: "The oldest events are overwritten."},
-	{Resource: "Messages that `quorate message trace` shows for a W3C trace id", Scope: "request", Source: "broker/master.maxTraceContexts",
+	{Resource: "Messages that `quorate message trace` shows for a W3C trace id", Scope: "request", Source: "broker/trace.MaxContexts",
 		Beyond: "The events of later messages are omitted."},
 }
 
