@@ -15,6 +15,9 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
+// admin is the part of a master that has the checks and the resources of operators' requests.
+type admin struct{ master *master }
+
 // queueOpError returns the error of an operation on a queue: err itself, or an error if the store's
 // outcome shows that the queue was already deleted or is locked by a prepared transaction.
 func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
@@ -42,22 +45,22 @@ func (b *Broker) Resume(ctx context.Context, name string) error {
 }
 
 func (b *Broker) pause(ctx context.Context, op, name string, paused bool) error {
-	ms, box, err := b.lookupQueue(op, name)
+	_, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return err
 	}
-	return ms.pause(ctx, op, box, paused)
+	return box.pause(ctx, op, paused)
 }
 
-func (ms *master) pause(ctx context.Context, op string, box *mailbox, paused bool) error {
+func (b *mailbox) pause(ctx context.Context, op string, paused bool) error {
 	var batch store.Batch
-	batch.Pause(box.id, paused)
-	out, err := ms.proposeAndWait(ctx, op, &batch, func(out store.Outcome, err error) {
+	batch.Pause(b.id, paused)
+	out, err := b.shard.master.proposeAndWait(ctx, op, &batch, func(out store.Outcome, err error) {
 		if err == nil && out.Code == store.Done {
-			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.open().Pause(paused) }})
+			b.shard.inbox.post(event{kind: evFunc, box: b, call: func() { b.open().Pause(paused) }})
 		}
 	})
-	return queueOpError(op, box, out, err)
+	return queueOpError(op, b, out, err)
 }
 
 func (b *Broker) lookupQueue(op, name string) (*master, *mailbox, error) {
@@ -65,14 +68,14 @@ func (b *Broker) lookupQueue(op, name string) (*master, *mailbox, error) {
 	if ms == nil {
 		return nil, nil, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	box, err := ms.lookupQueue(op, name)
+	box, err := ms.registry.lookupQueue(op, name)
 	return ms, box, err
 }
 
-func (ms *master) lookupQueue(op, name string) (*mailbox, error) {
-	ms.registry.mu.RLock()
-	defer ms.registry.mu.RUnlock()
-	box := ms.registry.queues[name]
+func (reg *registry) lookupQueue(op, name string) (*mailbox, error) {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	box := reg.queues[name]
 	if box == nil {
 		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", message.Destination{Kind: message.Queue, Name: name})
 	}
@@ -139,12 +142,12 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	if err := ms.sessions.checkName(op, &want); err != nil {
 		return err
 	}
-	return ms.openDurable(ctx, want)
+	return ms.admin.openDurable(ctx, want)
 }
 
 // openDurable opens and closes a consumer of a durable subscription, which it creates if necessary.
-func (ms *master) openDurable(ctx context.Context, want store.Subscription) error {
-	c := ms.internalConn(want.Client)
+func (a *admin) openDurable(ctx context.Context, want store.Subscription) error {
+	c := a.master.internalConn(want.Client)
 	defer c.Close()
 	s, err := c.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: want.Topic}, DurableName: want.Name, Selector: want.Selector, NoLocal: want.NoLocal, Pull: true})
 	if err != nil {
@@ -270,7 +273,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	}
 	if err == nil {
 		forward := forwardTo(ms, op, box.dest, to)
-		err = ms.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		z := &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			on, err := forward(ctx, m)
 			if err == nil && len(on.boxes) == 0 && !ms.router.reachesTopic(on.msg) {
 				return nil, nil
@@ -279,16 +282,18 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 				err = expiredError(op, to, "")
 			}
 			return on, err
-		}})
+		}}
+		err = z.check(ctx, op, &s)
 	}
 	if err != nil {
 		return 0, err
 	}
 	done, selected := 0, 0
-	err = ms.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(ctx context.Context, page []Seen) error {
+	z := &bulkOp{box: box, copies: true}
+	err = z.eachSelected(ctx, op, &s, false, func(ctx context.Context, page []Seen) error {
 		var copies []*message.Message
 		for _, seen := range page {
-			copies = append(copies, ms.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
+			copies = append(copies, ms.deadLetters.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
 		}
 		n, err := b.postAll(ctx, copies)
 		done, selected = done+n, selected+len(page)
@@ -352,16 +357,17 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 
 // Holding returns the prepared XA branches that lock messages of a queue.
 func (b *Broker) Holding(name string) (all []store.Branch, err error) {
-	ms, box, err := b.lookupQueue("list transactions", name)
+	_, box, err := b.lookupQueue("list transactions", name)
 	if err != nil {
 		return nil, err
 	}
-	return ms.holding(box), nil
+	return box.holding(), nil
 }
 
-func (ms *master) holding(box *mailbox) (all []store.Branch) {
+func (b *mailbox) holding() (all []store.Branch) {
+	ms := b.shard.master
 	for _, t := range ms.cfg.Store.Branches() {
-		if t.State == store.BranchPrepared && slices.ContainsFunc(ms.cfg.Store.Touches(t.Xid), func(t store.Touch) bool { return t.Queue == box.id }) {
+		if t.State == store.BranchPrepared && slices.ContainsFunc(ms.cfg.Store.Touches(t.Xid), func(t store.Touch) bool { return t.Queue == b.id }) {
 			all = append(all, t)
 		}
 	}

@@ -89,24 +89,25 @@ type Page struct {
 // depend on the length of the queue. A long search returns early and sets Page.Next.
 func (b *Broker) Browse(ctx context.Context, name string, q Question) (Page, error) {
 	const op = "browse"
-	ms, box, err := b.lookupQueue(op, name)
+	_, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return Page{}, err
 	}
-	return ms.browse(ctx, op, box, q)
+	return box.browse(ctx, op, q)
 }
 
 // BrowseDurable is Browse for a durable subscription.
 func (b *Broker) BrowseDurable(ctx context.Context, client, name string, q Question) (Page, error) {
 	const op = "browse"
-	ms, box, err := b.lookupDurable(op, client, name)
+	_, box, err := b.lookupDurable(op, client, name)
 	if err != nil {
 		return Page{}, err
 	}
-	return ms.browse(ctx, op, box, q)
+	return box.browse(ctx, op, q)
 }
 
-func (ms *master) browse(ctx context.Context, op string, box *mailbox, q Question) (Page, error) {
+func (b *mailbox) browse(ctx context.Context, op string, q Question) (Page, error) {
+	ms := b.shard.master
 	sel, err := parseSelector(op, q.Selector)
 	if err != nil {
 		return Page{}, err
@@ -121,19 +122,19 @@ func (ms *master) browse(ctx context.Context, op string, box *mailbox, q Questio
 	c := ms.newConn(broker.ConnInfo{Protocol: "broker"}, broker.DiscardOutlet{})
 	c.Ctx, c.Cancel = ms.ctx, func() {}
 	v := &browseQuery{Question: q, start: after, done: make(chan browseResult, 1), until: time.Now().Add(timing.Timeout(maxPageTime))}
-	v.browser = newBrowser(&subscription{conn: c, spec: broker.Spec{Destination: box.dest, Browser: true, Prefetch: q.Most}, selector: sel, box: box, serial: lastSubSerial.Add(1)}, []*mailbox{box})
+	v.browser = newBrowser(&subscription{conn: c, spec: broker.Spec{Destination: b.dest, Browser: true, Prefetch: q.Most}, selector: sel, box: b, serial: lastSubSerial.Add(1)}, []*mailbox{b})
 	v.browser.cursor, v.browser.query = after, v
-	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+	b.shard.inbox.post(event{kind: evFunc, box: b, call: func() {
 		v.browser.start()
-		if box.machine != nil {
-			v.page.UpTo = box.place(box.mark())
+		if b.machine != nil {
+			v.page.UpTo = b.place(b.mark())
 		}
 	}})
 	select {
 	case a := <-v.done:
 		return a.page, a.err
 	case <-ctx.Done():
-		box.shard.inbox.post(event{kind: evFunc, box: box, call: v.browser.stop})
+		b.shard.inbox.post(event{kind: evFunc, box: b, call: v.browser.stop})
 		return Page{}, &broker.Error{Kind: broker.KindInternal, Op: op, Err: ctx.Err()}
 	case <-ms.ctx.Done():
 		return Page{}, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "the broker is stopping"}
@@ -283,7 +284,6 @@ type Found struct {
 	q        *mailbox // exactly one of q and t is set
 	t        *topic
 	inFlight map[*counters]int
-	master   *master
 }
 
 // Destination returns the destination. For a durable subscription, it returns the topic.
@@ -310,7 +310,7 @@ func (f *Found) Stats() DestinationStats {
 // a sum over 100,000 queues. For such a sum, a topic also omits the deliveries of its durable subscriptions.
 func (f *Found) Counted() DestinationStats {
 	if f.t != nil {
-		return f.master.topicStatus(f.t, f.inFlight[&f.t.stats])
+		return f.t.master.topicStatus(f.t, f.inFlight[&f.t.stats])
 	}
 	return f.q.counted(f.inFlight[&f.q.stats])
 }
@@ -343,7 +343,7 @@ func (b *Broker) Find(keep func(*Found) bool) []Found {
 	}
 	inFlight := ms.inFlight()
 	out := []Found{}
-	for _, some := range [][]Found{ms.listed(), ms.temporary()} {
+	for _, some := range [][]Found{ms.registry.listed(), ms.registry.temporary()} {
 		for i := range some {
 			if keep == nil || keep(&some[i]) {
 				f := some[i]
@@ -375,7 +375,7 @@ func (b *Broker) Walk(fn func(*Found) bool) {
 	}
 	inFlight := ms.inFlight()
 	var f Found
-	for _, some := range [][]Found{ms.listed(), ms.temporary()} {
+	for _, some := range [][]Found{ms.registry.listed(), ms.registry.temporary()} {
 		for i := range some {
 			f = some[i]
 			f.inFlight = inFlight
@@ -386,8 +386,7 @@ func (b *Broker) Walk(fn func(*Found) bool) {
 	}
 }
 
-func (ms *master) listed() []Found {
-	reg := &ms.registry
+func (reg *registry) listed() []Found {
 	generation := reg.generation.Load() + reg.topicsCreated.Load()
 	if l := reg.listing.Load(); l != nil && l.generation == generation {
 		return l.all
@@ -395,13 +394,13 @@ func (ms *master) listed() []Found {
 	reg.mu.RLock()
 	all := make([]Found, 0, len(reg.queues)+len(reg.subs)+len(reg.topics))
 	for _, q := range reg.queues {
-		all = append(all, Found{q: q, master: ms})
+		all = append(all, Found{q: q})
 	}
 	for _, q := range reg.subs {
-		all = append(all, Found{q: q, master: ms})
+		all = append(all, Found{q: q})
 	}
 	for _, t := range reg.topics {
-		all = append(all, Found{t: t, master: ms})
+		all = append(all, Found{t: t})
 	}
 	reg.mu.RUnlock()
 	slices.SortFunc(all, func(a, b Found) int { return a.compare(&b) })
@@ -410,9 +409,9 @@ func (ms *master) listed() []Found {
 }
 
 // temporary returns the temporary destinations, sorted by kind and name.
-func (ms *master) temporary() (all []Found) {
-	for _, x := range ms.registry.allTemps() {
-		f := Found{master: ms}
+func (reg *registry) temporary() (all []Found) {
+	for _, x := range reg.allTemps() {
+		f := Found{}
 		f.q, _ = x.(*mailbox)
 		f.t, _ = x.(*topic)
 		all = append(all, f)
@@ -421,23 +420,23 @@ func (ms *master) temporary() (all []Found) {
 	return all
 }
 
-// checkBulkOp runs the checks of an operation on selected messages. It also ends the dry run of an
+// check runs the checks of an operation on selected messages. It also ends the dry run of an
 // operation that has a target.
-func (ms *master) checkBulkOp(ctx context.Context, op string, s *Selection, z *bulkOp) error {
+func (z *bulkOp) check(ctx context.Context, op string, s *Selection) error {
 	review := ReviewOf(ctx)
 	if err := review.checkInternal(op, z.box); err != nil && !z.copies {
 		return err
 	}
-	if err := ms.checkDamageStays(op, review); err != nil && !z.copies {
+	if err := z.box.shard.master.admin.checkDamageStays(op, review); err != nil && !z.copies {
 		return err
 	}
 	if err := s.checkPlaces(op, z.box); err != nil {
 		return err
 	}
-	if err := ms.checkSelector(ctx, op, s, z); err != nil || !review.DryRun || z.to == nil {
+	if err := z.checkSelector(ctx, op, s); err != nil || !review.DryRun || z.to == nil {
 		return err
 	}
-	v, _, err := ms.survey(ctx, op, s, z)
+	v, _, err := z.survey(ctx, op, s)
 	if err != nil {
 		return err
 	}
@@ -446,13 +445,13 @@ func (ms *master) checkBulkOp(ctx context.Context, op string, s *Selection, z *b
 
 // checkSelector refuses a selector that selects a message only by ActiveMQ's comparison of missing
 // values. The usual cause is a string without its quotes.
-func (ms *master) checkSelector(ctx context.Context, op string, s *Selection, z *bulkOp) error {
+func (z *bulkOp) checkSelector(ctx context.Context, op string, s *Selection) error {
 	sel, err := parseSelector(op, s.Selector)
 	strict := sel.Strict()
 	if err != nil || strict == sel {
 		return err
 	}
-	return ms.eachSelected(ctx, op, s, z, true, func(_ context.Context, page []Seen) error {
+	return z.eachSelected(ctx, op, s, true, func(_ context.Context, page []Seen) error {
 		for i := range page {
 			if !z.box.matcher(strict)(page[i].entry()) {
 				return broker.Errorf(broker.KindInvalidSelector, op, "nothing was changed: the selector %q matches message %s only because it compares with a missing property; "+
@@ -465,7 +464,8 @@ func (ms *master) checkSelector(ctx context.Context, op string, s *Selection, z 
 
 // eachSelected calls fn with each page of the messages that z would examine. It sets s.UpTo, so that
 // a later pass includes no newer messages.
-func (ms *master) eachSelected(ctx context.Context, op string, s *Selection, z *bulkOp, bare bool, fn func(context.Context, []Seen) error) (err error) {
+func (z *bulkOp) eachSelected(ctx context.Context, op string, s *Selection, bare bool, fn func(context.Context, []Seen) error) (err error) {
+	ms := z.box.shard.master
 	match, after, last, err := s.matcher(op, z.box)
 	if err != nil || s.Places != nil && len(s.Places) == 0 {
 		return err
@@ -474,15 +474,15 @@ func (ms *master) eachSelected(ctx context.Context, op string, s *Selection, z *
 	if after.Seq != 0 {
 		q.After = placeOf(after)
 	}
-	locked := ms.lockedPlaces(z.box) // the machine lacks those of an earlier master
+	locked := z.box.lockedPlaces() // the machine lacks those of an earlier master
 	defer z.box.keepPlaces()()
-	ctx, turn := ms.takeTurns(ctx, op)
+	ctx, turn := ms.admin.takeTurns(ctx, op)
 	defer turn.end(&err)
 	for {
 		if err := turn.next(!bare || z.box.stats.spilled.Load() > 0); err != nil {
 			return err
 		}
-		page, err := ms.browse(ctx, op, z.box, q)
+		page, err := z.box.browse(ctx, op, q)
 		if err != nil {
 			return err
 		}
@@ -522,9 +522,9 @@ func (ms *master) eachSelected(ctx context.Context, op string, s *Selection, z *
 
 // survey returns the messages that z would process now, and those that it would skip. It records the
 // latter in the review. If z has a target, ctx must be that of a dry run.
-func (ms *master) survey(ctx context.Context, op string, s *Selection, z *bulkOp) (v volume, skipped Change, err error) {
+func (z *bulkOp) survey(ctx context.Context, op string, s *Selection) (v volume, skipped Change, err error) {
 	review := ReviewOf(ctx)
-	err = ms.eachSelected(ctx, op, s, z, true, func(ctx context.Context, page []Seen) error {
+	err = z.eachSelected(ctx, op, s, true, func(ctx context.Context, page []Seen) error {
 		for i := range page {
 			m := &page[i]
 			if m.busy && !z.copies {
@@ -579,9 +579,10 @@ func (z *bulkOp) plan(ctx context.Context, m *Seen) (cause string) {
 
 // queueOrStandIn is queueFor, except in a dry run. There it returns an unregistered, empty mailbox in
 // place of a missing queue.
-func (ms *master) queueOrStandIn(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
+func (a *admin) queueOrStandIn(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
+	ms := a.master
 	if ReviewOf(ctx).DryRun && d.Kind == message.Queue {
-		if _, err := ms.lookupQueue(op, d.Name); err != nil {
+		if _, err := ms.registry.lookupQueue(op, d.Name); err != nil {
 			return ms.standIn(d, nil), ms.sessions.checkQueue(op, d, by)
 		}
 	}
@@ -593,11 +594,11 @@ func (ms *master) standIn(d message.Destination, durable *store.Subscription) *m
 }
 
 // lockedPlaces returns the places of the messages that prepared XA branches have locked.
-func (ms *master) lockedPlaces(box *mailbox) map[queue.Place]bool {
+func (b *mailbox) lockedPlaces() map[queue.Place]bool {
 	locked := map[queue.Place]bool{}
-	for _, b := range ms.holding(box) {
-		for _, t := range ms.cfg.Store.Touches(b.Xid) {
-			if t.Queue == box.id {
+	for _, branch := range b.holding() {
+		for _, t := range b.shard.master.cfg.Store.Touches(branch.Xid) {
+			if t.Queue == b.id {
 				locked[storedPlace(t.Pos)] = true
 			}
 		}
@@ -606,9 +607,9 @@ func (ms *master) lockedPlaces(box *mailbox) map[queue.Place]bool {
 }
 
 // countLocked counts the matching messages among lockedPlaces. The scan of a bulk operation skips them.
-func (ms *master) countLocked(box *mailbox, match func(*queue.Entry) bool) (n int, err error) {
-	for at := range ms.lockedPlaces(box) {
-		st, err := box.walk().at(storePos(at))
+func (b *mailbox) countLocked(match func(*queue.Entry) bool) (n int, err error) {
+	for at := range b.lockedPlaces() {
+		st, err := b.walk().at(storePos(at))
 		if err != nil {
 			return n, err
 		}
@@ -619,7 +620,7 @@ func (ms *master) countLocked(box *mailbox, match func(*queue.Entry) bool) (n in
 		if err != nil {
 			return n, err
 		}
-		if match(box.entryAt(at, m)) {
+		if match(b.entryAt(at, m)) {
 			n++
 		}
 	}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -26,7 +24,7 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 		return err
 	}
 	defer ms.handover.endRemoval()
-	return ms.discardAll(ctx, "purge", exit{box: box, reason: ledger.Purged}, func(x *exit) error {
+	return ms.bin.discardAll(ctx, "purge", exit{box: box, reason: ledger.Purged}, func(x *exit) error {
 		if x.onlyEmpty {
 			out, err := store.Outcome{}, ms.syncLog(ctx) // proves that this node is still the master
 			if _, exists := ms.cfg.Store.Queue(box.id); !exists {
@@ -77,32 +75,32 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return ms.discardQueue(ctx, op, exit{box: box, reason: ledger.Deleted})
+	return ms.bin.discardQueue(ctx, op, exit{box: box, reason: ledger.Deleted})
 }
 
 // checkUnused returns an error if a queue has consumers or prepared transactions.
-func (ms *master) checkUnused(op string, box *mailbox) error {
-	if box.stats.consumers.Load() > 0 {
-		return hasConsumersError(box.dest)
+func (b *mailbox) checkUnused(op string) error {
+	if b.stats.consumers.Load() > 0 {
+		return hasConsumersError(b.dest)
 	}
-	if box.intake.prepared.Load().orZero().messages > 0 || len(ms.holding(box)) > 0 {
-		return queueOpError(op, box, store.Outcome{Code: store.Locked}, nil)
+	if b.intake.prepared.Load().orZero().messages > 0 || len(b.holding()) > 0 {
+		return queueOpError(op, b, store.Outcome{Code: store.Locked}, nil)
 	}
 	return nil
 }
 
 // discardQueue deletes a queue that is not in use.
-func (ms *master) discardQueue(ctx context.Context, op string, x exit) error {
+func (rb *recycleBin) discardQueue(ctx context.Context, op string, x exit) error {
 	box := x.box
-	if ms.cfg.Bin.Keep > 0 { // a new consumer must not get messages that go to the bin
+	if rb.master.cfg.Bin.Keep > 0 { // a new consumer must not get messages that go to the bin
 		box.discarding.Add(1)
 		defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-1) }})
 	}
-	if err := ms.checkUnused(op, box); err != nil {
+	if err := box.checkUnused(op); err != nil {
 		return err
 	}
-	return ms.discardAll(ctx, op, x, func(x *exit) error {
-		out, err := ms.deleteQueue(ctx, op, x)
+	return rb.discardAll(ctx, op, x, func(x *exit) error {
+		out, err := rb.master.deleteQueue(ctx, op, x)
 		return queueOpError(op, box, out, err)
 	})
 }
@@ -117,10 +115,10 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 	err := c.mayAll(access.Delete, asked)
 	if err != nil {
 	} else if d.Kind == message.Topic {
-		if err = c.master.checkNoSubscribers(op, d); err == nil {
+		if err = c.master.registry.checkNoSubscribers(op, d); err == nil {
 			err = c.master.forgetTopic(op, d.Name)
 		}
-	} else if box, none := c.master.lookupQueue(op, d.Name); none == nil {
+	} else if box, none := c.master.registry.lookupQueue(op, d.Name); none == nil {
 		err = c.deleteQueue(op, box)
 	}
 	c.submit(failedOp(op, done, err))
@@ -132,13 +130,12 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 // can always end.
 func (c *localConn) deleteQueue(op string, box *mailbox) error {
 	own := c.usesSessions() && session.IsQueue(box.name)
-	return c.master.discardQueue(c.reviewed(own), op, exit{box: box, reason: ledger.Deleted, actor: c.label})
+	return c.master.bin.discardQueue(c.reviewed(own), op, exit{box: box, reason: ledger.Deleted, actor: c.label})
 }
 
 // checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic
 // without them has no stored state to delete.
-func (ms *master) checkNoSubscribers(op string, d message.Destination) error {
-	reg := &ms.registry
+func (reg *registry) checkNoSubscribers(op string, d message.Destination) error {
 	reg.mu.RLock()
 	t := reg.topics[d.Name]
 	reg.mu.RUnlock()
@@ -165,14 +162,15 @@ func (c *localConn) deleteUnused(op, queue string) error {
 		return err
 	}
 	ms := c.master
-	box, err := ms.lookupQueue(op, queue)
+	box, err := ms.registry.lookupQueue(op, queue)
 	if err != nil {
 		return err
 	}
 	if !box.unused() {
 		return broker.Errorf(broker.KindInUse, op, "%s has consumers or messages", box.dest)
 	}
-	err = ms.exitIfEmpty(op, exit{box: box, reason: ledger.Deleted}, func(x *exit) error {
+	x := exit{box: box, reason: ledger.Deleted}
+	err = x.proposeIfEmpty(op, func(x *exit) error {
 		out, err := ms.deleteQueue(c.Ctx, op, x)
 		return queueOpError(op, box, out, err)
 	})
@@ -182,16 +180,17 @@ func (c *localConn) deleteUnused(op, queue string) error {
 	return err
 }
 
-// queueDeleted updates the master's state after the log has applied the deletion of a queue.
-func (ms *master) queueDeleted(name string, box *mailbox) {
+// unregister updates the master's state after the log has applied the deletion of a queue.
+func (b *mailbox) unregister(name string) {
+	ms := b.shard.master
 	ms.registry.mu.Lock()
-	if ms.registry.queues[name] == box {
-		ms.registry.dropQueue(box)
+	if ms.registry.queues[name] == b {
+		ms.registry.dropQueue(b)
 	}
 	ms.registry.mu.Unlock()
-	ms.registry.resources.release(&box.charge)
-	box.end(ledger.Deleted)
-	ms.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
+	ms.registry.resources.release(&b.charge)
+	b.end(ledger.Deleted)
+	ms.observe(Event{Kind: DestinationRemoved, Destination: b.dest})
 }
 
 // DeleteTopic deletes a topic that has no subscriptions.
@@ -205,7 +204,7 @@ func (b *Broker) DeleteTopic(name string) error {
 	if _, t := ms.find(d); t == nil {
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
 	}
-	if err := ms.checkNoSubscribers(op, d); err != nil {
+	if err := ms.registry.checkNoSubscribers(op, d); err != nil {
 		return err
 	}
 	return ms.forgetTopic(op, name)
@@ -225,14 +224,14 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 // discardVia is the path of every request whose messages belong in the bin. It refuses the request
 // if the bin cannot keep them. Otherwise it calls remove. toBin is false only if the bin is disabled,
 // or the request is forced or a subscription owner's. remove writes up to copied bytes of v to the disk.
-func (ms *master) discardVia(ctx context.Context, op string, v volume, copied int64, remove func(toBin bool) error) error {
-	review, toBin := ReviewOf(ctx), ms.cfg.Bin.Keep > 0
-	others := ms.removalBins.arriving.Add(v.bytes) - v.bytes
-	defer ms.removalBins.arriving.Add(-v.bytes)
+func (rb *recycleBin) discardVia(ctx context.Context, op string, v volume, copied int64, remove func(toBin bool) error) error {
+	review, toBin := ReviewOf(ctx), rb.master.cfg.Bin.Keep > 0
+	others := rb.arriving.Add(v.bytes) - v.bytes
+	defer rb.arriving.Add(-v.bytes)
 	if toBin {
-		err := ms.checkBin(v.bytes, copied, others)
+		err := rb.checkSpace(v.bytes, copied, others)
 		if toBin = err == nil; !toBin && review.owner {
-			ms.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
+			rb.master.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
 		} else if !toBin && !review.Force {
 			return broker.Errorf(broker.KindResourceLimit, op, "nothing was changed, because the bin cannot keep the %d messages: %v%s", v.messages, err, review.forceHint("destroys them"))
 		}
@@ -243,35 +242,12 @@ func (ms *master) discardVia(ctx context.Context, op string, v volume, copied in
 	return remove(toBin)
 }
 
-// binGrace is how long no request may displace an entry from a full bin.
-const binGrace = time.Hour
-
-// checkBin returns the reason why the bin cannot take further bytes, of which copied bytes need new disk
-// space. Running requests add arriving bytes.
-func (ms *master) checkBin(bytes, copied, arriving int64) error {
-	if ms.diskNeedsBinSpace(0) {
-		return errors.New("the disk is full")
-	}
-	if ms.diskNeedsBinSpace(copied) {
-		return fmt.Errorf("the disk is too full for a copy of %d bytes", copied)
-	}
-	free := ms.binLimit() - arriving
-	for _, q := range ms.cfg.Store.InBin() {
-		if ms.cfg.Now().Sub(time.UnixMilli(q.Binned.Wall)) < min(binGrace, ms.cfg.Bin.Keep) {
-			free -= int64(q.Bytes)
-		}
-	}
-	if bytes > free {
-		return fmt.Errorf("they have %d bytes, and binLimit leaves %d", bytes, max(free, 0))
-	}
-	return nil
-}
-
 // discardAll takes all messages out of a mailbox, by a purge or a deletion. propose logs the exit.
 //
 // An empty mailbox does not need the bin, and leaves no entry there. Its exit has onlyEmpty
 // set, and is repeated with the bin if propose returns errNotEmpty.
-func (ms *master) discardAll(ctx context.Context, op string, x exit, propose func(*exit) error) error {
+func (rb *recycleBin) discardAll(ctx context.Context, op string, x exit, propose func(*exit) error) error {
+	ms := rb.master
 	box, review := x.box, ReviewOf(ctx)
 	if err := review.checkInternal(op, box); err != nil {
 		return err
@@ -282,7 +258,7 @@ func (ms *master) discardAll(ctx context.Context, op string, x exit, propose fun
 	if !x.reason.GoesToBin() {
 		return propose(&x)
 	}
-	if err := ms.checkDamageStays(op, review); err != nil {
+	if err := ms.admin.checkDamageStays(op, review); err != nil {
 		return err
 	}
 	var prepared, held int64 // messages that the bin cannot keep
@@ -308,23 +284,23 @@ func (ms *master) discardAll(ctx context.Context, op string, x exit, propose fun
 		if err := review.proceed(0, false); err != nil {
 			return err
 		}
-		if err := ms.exitIfEmpty(op, x, propose); !errors.Is(err, errNotEmpty) {
+		if err := x.proposeIfEmpty(op, propose); !errors.Is(err, errNotEmpty) {
 			return err
 		}
 		v = box.volume()
 	}
-	return ms.discardVia(ctx, op, v, box.stats.volatileBytes.Load(), func(toBin bool) error {
+	return rb.discardVia(ctx, op, v, box.stats.volatileBytes.Load(), func(toBin bool) error {
 		if x.toBin = toBin; toBin {
-			return ms.binVolatile(ctx, op, &x, propose)
+			return rb.binVolatile(ctx, op, &x, propose)
 		}
 		return propose(&x)
 	})
 }
 
-// exitIfEmpty proposes an exit that takes no message, or returns errNotEmpty.
-func (ms *master) exitIfEmpty(op string, x exit, propose func(*exit) error) error {
+// proposeIfEmpty proposes an exit that takes no message, or returns errNotEmpty.
+func (x exit) proposeIfEmpty(op string, propose func(*exit) error) error {
 	x.onlyEmpty = true
-	return ms.withholding(op, x.box, func() error {
+	return x.box.withholding(op, func() error {
 		if x.box.stats.volatile.Load() > 0 {
 			return errNotEmpty
 		}

@@ -47,26 +47,26 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 		return Change{}, err
 	}
 	z := &bulkOp{box: box, reason: ledger.Removed}
-	if err := ms.checkBulkOp(ctx, op, &s, z); err != nil {
+	if err := z.check(ctx, op, &s); err != nil {
 		return Change{}, err
 	}
 	v := box.volume()
-	if review := ReviewOf(ctx); review.DryRun || ms.cfg.Bin.Keep > 0 && ms.checkBin(v.bytes, v.bytes, ms.removalBins.arriving.Load()) != nil {
+	if review := ReviewOf(ctx); review.DryRun || ms.cfg.Bin.Keep > 0 && ms.bin.checkSpace(v.bytes, v.bytes, ms.bin.arriving.Load()) != nil {
 		var skipped Change
-		if v, skipped, err = ms.survey(ctx, op, &s, z); err != nil {
+		if v, skipped, err = z.survey(ctx, op, &s); err != nil {
 			return Change{}, err
 		} else if v.messages == 0 {
 			return skipped, review.proceed(0, false)
 		}
 	}
 	var c Change
-	err = ms.discardVia(ctx, op, v, v.bytes, func(toBin bool) (err error) {
+	err = ms.bin.discardVia(ctx, op, v, v.bytes, func(toBin bool) (err error) {
 		if toBin {
-			z.bin, err = ms.removalBins.find(ctx, ms, box)
-			defer ms.removalBins.release(z.bin)
+			z.bin, err = ms.bin.find(ctx, box)
+			defer ms.bin.removals.release(z.bin)
 		}
 		if err == nil {
-			c, err = ms.runBulkOp(ctx, op, s, z)
+			c, err = z.run(ctx, op, s)
 		}
 		return err
 	})
@@ -91,7 +91,7 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		return Change{}, err
 	}
 	forward, review := forwardTo(ms, op, box.dest, to), ReviewOf(ctx)
-	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+	z := &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
 		if err = cmp.Or(err, checkKept(op, on)); err != nil {
 			return on, err
@@ -101,7 +101,8 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		}
 		ms.durables.keepAll(ctx, on.recipients)
 		return on, nil
-	}})
+	}}
+	return z.checkAndRun(ctx, op, s)
 }
 
 // expiresUnseen reports whether each recipient would discard the message at once as expired.
@@ -114,14 +115,14 @@ func expiredError(op string, to message.Destination, hint string) error {
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
-func (ms *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
+func (dl *deadLetterRouter) readdressed(m *message.Message, from, to message.Destination) *message.Message {
 	c := *m
 	switch c.Destination = to; {
 	case !hasFailed(m):
 		c.Original = m.Destination
-	case !ms.keepsOriginIn(to, from, m):
+	case !dl.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
-		if ms.isDLQ(from) || ms.isDLQ(m.Destination) { // the time was that of the dead letter queue
+		if dl.master.rules().isDLQ(from) || dl.master.rules().isDLQ(m.Destination) { // the time was that of the dead letter queue
 			c.Expiration = 0
 		}
 	}
@@ -130,8 +131,8 @@ func (ms *master) readdressed(m *message.Message, from, to message.Destination) 
 
 // park removes the expiry of a routed message that an operator sends to a dead letter queue, where it would destroy
 // the message. All copies share one header, so park refuses a message that other recipients need with its expiry.
-func (ms *master) park(op string, s *outgoing) error {
-	named := !s.msg.Destination.Composite() && ms.isDLQ(s.msg.Destination)
+func (dl *deadLetterRouter) park(op string, s *outgoing) error {
+	named := !s.msg.Destination.Composite() && dl.master.rules().isDLQ(s.msg.Destination)
 	if s.msg.Expiration == 0 || !named && !slices.ContainsFunc(s.boxes, (*mailbox).isDLQ) {
 		return nil
 	}
@@ -147,7 +148,7 @@ func (ms *master) park(op string, s *outgoing) error {
 // queues the path stays, or a static duplex bridge would return the message to a broker without a consumer.
 func forwardTo(ms *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
-		c := ms.readdressed(ms.identities.asCopy(m), from, to)
+		c := ms.deadLetters.readdressed(ms.identities.asCopy(m), from, to)
 		if !local(c, nil) {
 			if withoutPath := c.Without(message.BrokerPath); ms.router.reachesTopic(withoutPath) {
 				c = withoutPath
@@ -157,7 +158,7 @@ func forwardTo(ms *master, op string, from, to message.Destination) forwarder {
 		if err := ms.router.findTargets(ctx, op, on, ms.scheduler.c); err != nil {
 			return on, err
 		}
-		return on, ms.park(op, on)
+		return on, ms.deadLetters.park(op, on)
 	}
 }
 
@@ -175,19 +176,19 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if !hasFailed(m) {
 			return false
 		}
-		return box.isDLQ() || ms.isDLQ(m.Destination) || !ms.rules().Policies.IsDLQ(m.Original.Name)
+		return box.isDLQ() || ms.rules().isDLQ(m.Destination) || !ms.rules().Policies.IsDLQ(m.Original.Name)
 	}
 	forced := ReviewOf(ctx).Force
-	return ms.runMove(ctx, op, s, &bulkOp{box: box, reason: ledger.Retried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
-		if err := ms.checkFailedHere(op, m); err != nil && !forced {
+	z := &bulkOp{box: box, reason: ledger.Retried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		if err := ms.deadLetters.checkFailedHere(op, m); err != nil && !forced {
 			return nil, err
 		}
-		sub := ms.subscriptionNamed(m)
+		sub := ms.registry.subscriptionNamed(m)
 		_, unrouted := m.Property(propUnrouted)
 		if !retryable(m) {
 			return nil, broker.Errorf(broker.KindInvalidDestination, op, "the original destination is unknown or temporary: move the message instead")
 		}
-		if sub == nil && !unrouted && !ms.canRetry(m) {
+		if sub == nil && !unrouted && !ms.deadLetters.canRetry(m) {
 			return nil, nil
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(ms.identities.asCopy(m)), kind: retriedSend}
@@ -200,7 +201,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			}
 			return back, cmp.Or(checkVerified(op, m, true), ms.durables.checkNotEnding(ctx, op, sub.durable, sub))
 		}
-		if !unrouted && !m.Original.Kind.IsTopic() && ms.isTarget(m.Original) {
+		if !unrouted && !m.Original.Kind.IsTopic() && ms.deadLetters.isTarget(m.Original) {
 			rt, err := ms.router.plannedRoute(m.Original)
 			if err := checkVerified(op, m, err != nil || len(rt.legs) > 1); err != nil {
 				return nil, err
@@ -238,7 +239,8 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		}
 		ms.durables.keepAll(ctx, back.recipients)
 		return back, nil
-	}})
+	}}
+	return z.checkAndRun(ctx, op, s)
 }
 
 // A forwarder routes a message that is being moved. It returns nil if the message stays in its
@@ -368,16 +370,17 @@ func (z *bulkOp) selects(e *queue.Entry, mark queue.Place, match func(*queue.Ent
 	return z.filter == nil || z.filter(e.Value.(*message.Message))
 }
 
-func (ms *master) runMove(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
-	if err := ms.checkBulkOp(ctx, op, &s, z); err != nil {
+func (z *bulkOp) checkAndRun(ctx context.Context, op string, s Selection) (Change, error) {
+	if err := z.check(ctx, op, &s); err != nil {
 		return Change{}, err
 	}
-	return ms.runBulkOp(ctx, op, s, z)
+	return z.run(ctx, op, s)
 }
 
-// runBulkOp runs z on the selected messages and waits for the result. The caller has set the
+// run runs z on the selected messages and waits for the result. The caller has set the
 // mailbox and the target of z.
-func (ms *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkOp) (_ Change, err error) {
+func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err error) {
+	ms := z.box.shard.master
 	box := z.box
 	match, after, last, err := s.matcher(op, z.box)
 	if err != nil || s.Places != nil && len(s.Places) == 0 {
@@ -388,7 +391,7 @@ func (ms *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulk
 		return Change{}, err
 	}
 	defer box.keepPlaces()()
-	ctx, turn := ms.takeTurns(ctx, op)
+	ctx, turn := ms.admin.takeTurns(ctx, op)
 	defer turn.end(&err)
 	if err := z.awaitTurn(turn); err != nil {
 		return Change{}, err
@@ -451,7 +454,7 @@ func (z *bulkOp) await(ctx context.Context, op string, turn *turns) (_ Change, e
 				c.Busy = 0
 			case !z.memory:
 				var locked int
-				locked, err = ms.countLocked(box, z.Match)
+				locked, err = box.countLocked(z.Match)
 				c.Busy += locked
 			}
 			return c, err

@@ -472,7 +472,7 @@ func TestOperatorDoesNotReplaceANewSubscription(t *testing.T) {
 		r := newRig(t, withBin)
 		first := store.Subscription{Client: "c", Name: "s", Topic: "a"}
 		r.must(r.b.CreateDurable(t.Context(), first))
-		wantKind(t, r.b.current().openDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "b"}), broker.KindInUse)
+		wantKind(t, r.b.current().admin.openDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "b"}), broker.KindInUse)
 		if all := r.connect("").c.Durables(); !slices.Equal(all, []store.Subscription{first}) {
 			t.Errorf("the subscriptions are %v", all)
 		}

@@ -14,8 +14,8 @@ const intactSelector = "QuorateIntact = TRUE"
 
 // isDamaged reports whether a stored message may be unreadable. It counts the holes, because Damage omits them
 // just after a start.
-func (ms *master) isDamaged() bool {
-	st := ms.cfg.Store
+func (a *admin) isDamaged() bool {
+	st := a.master.cfg.Store
 	if st.Damage().Files > 0 { // first, because a repair turns a file into holes
 		return true
 	}
@@ -24,8 +24,8 @@ func (ms *master) isDamaged() bool {
 }
 
 // checkIntact answers a browser with intactSelector.
-func (ms *master) checkIntact(spec *broker.Spec) error {
-	if spec.Selector != intactSelector || !policy.IsMigrationQueue(spec.Destination) || !ms.isDamaged() {
+func (a *admin) checkIntact(spec *broker.Spec) error {
+	if spec.Selector != intactSelector || !policy.IsMigrationQueue(spec.Destination) || !a.isDamaged() {
 		return nil
 	}
 	return broker.Errorf(broker.KindInUse, "check the records of an earlier run", "the store has damaged messages, which those records may count as arrived: "+
@@ -33,12 +33,12 @@ func (ms *master) checkIntact(spec *broker.Spec) error {
 }
 
 // checkDamageStays refuses an operator's request that could remove the damaged messages on which checkIntact depends.
-func (ms *master) checkDamageStays(op string, v *Review) error {
+func (a *admin) checkDamageStays(op string, v *Review) error {
 	unfinished := func(q store.QueueInfo) bool { return q.Name == "Quorate.Migration" && q.Depth > 0 }
 	if v.Force || v.client {
 		return nil
 	}
-	if !ms.isDamaged() || !slices.ContainsFunc(ms.cfg.Store.Queues(), unfinished) {
+	if !a.isDamaged() || !slices.ContainsFunc(a.master.cfg.Store.Queues(), unfinished) {
 		return nil
 	}
 	return broker.Errorf(broker.KindInUse, op, "the store has damaged messages, and the source of an unfinished migration may have good copies: "+

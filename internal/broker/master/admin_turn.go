@@ -23,9 +23,9 @@ var errTurnStalled = errors.New("the request was interrupted, because it made no
 
 // takeTurns returns the context for the work of a request. That context ends if the work stalls while
 // other requests wait, because one of them may free space in a full store. The caller must call end.
-func (ms *master) takeTurns(ctx context.Context, op string) (context.Context, *turns) {
+func (a *admin) takeTurns(ctx context.Context, op string) (context.Context, *turns) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return ctx, &turns{op: op, hold: ms.cfg.Limits.Budget.Hold(budget.Operate, ctx.Done()), ctx: ctx, cancel: cancel}
+	return ctx, &turns{op: op, hold: a.master.cfg.Limits.Budget.Hold(budget.Operate, ctx.Done()), ctx: ctx, cancel: cancel}
 }
 
 // next ends the previous turn. If the next page has bodies, it waits for the overdraft, because their size is unknown.

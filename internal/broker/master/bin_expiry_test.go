@@ -17,7 +17,7 @@ func TestExpiryOfMoreBinEntriesThanABatchHolds(t *testing.T) {
 	for i := range all {
 		all[i] = store.QueueInfo{ID: store.QueueID(1000 + i), Depth: 1, Binned: new(store.Binned)}
 	}
-	batch := ms.binExpiry(all, false)
+	batch := ms.bin.expiry(all, false)
 	if batch.Len() == 0 {
 		t.Fatal("no entry expires")
 	}
@@ -90,6 +90,7 @@ func TestOnlyLastingShortageEmptiesTheBin(t *testing.T) {
 	const almost = 10*time.Minute - time.Second
 	now, full := time.UnixMilli(1e12), FreeSpace{Store: binMinFreeSpace - 1}
 	ms := &master{cfg: &Config{Store: new(store.Store), Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: 24 * time.Hour, Bytes: 100}}}
+	ms.bin.master = ms
 	all := []store.QueueInfo{{ID: 1, Depth: 1, Bytes: 10, Binned: &store.Binned{Wall: now.UnixMilli()}}}
 	var since time.Time
 	for i, step := range []struct {
@@ -108,7 +109,7 @@ func TestOnlyLastingShortageEmptiesTheBin(t *testing.T) {
 		{time.Second, full, true},
 	} {
 		now, ms.cfg.Room = now.Add(step.after), func() FreeSpace { return step.free }
-		if got := ms.expiredBinEntries(all, ms.disksStayFull(&since)); (len(got) > 0) != step.emptied {
+		if got := ms.bin.expired(all, ms.bin.disksStayFull(&since)); (len(got) > 0) != step.emptied {
 			t.Errorf("step %d: deleted %v", i, got)
 		}
 	}

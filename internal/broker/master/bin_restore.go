@@ -28,16 +28,16 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	if err != nil {
 		return Change{}, err
 	}
-	ms.removalBins.hold(q.ID)
-	defer ms.removalBins.release(q.ID)
+	ms.bin.removals.hold(q.ID)
+	defer ms.bin.removals.release(q.ID)
 	if q.Name == removedJobs && q.Subscription == nil {
 		if ms.cfg.NoScheduler {
 			return Change{}, broker.Errorf(broker.KindInvalidArgument, op, "entry %d has scheduled messages, which are not delivered while schedulerSupport is false", id)
 		}
-		c, err := ms.restoreJobs(ctx, op, q)
-		return c, cmp.Or(err, ms.checkRestored(op, q, c))
+		c, err := ms.bin.restoreJobs(ctx, op, q)
+		return c, cmp.Or(err, ms.bin.checkRestored(op, q, c))
 	}
-	box, err := ms.restoreTarget(ctx, op, q)
+	box, err := ms.bin.restoreTarget(ctx, op, q)
 	if err != nil {
 		return Change{}, err
 	}
@@ -54,7 +54,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 			return back.change, err
 		}
 	}
-	if err := ms.checkRestored(op, q, back.change); err != nil {
+	if err := ms.bin.checkRestored(op, q, back.change); err != nil {
 		return back.change, err
 	}
 	if back.review.DryRun {
@@ -62,7 +62,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 		return Change{}, back.review.proceed(int64(back.change.Done), false)
 	}
 	if q.Binned.How == store.HowRemoved {
-		return back.change, nil // further removals may use the entry; binExpiryLoop deletes it
+		return back.change, nil // further removals may use the entry; recycleBin.expiryLoop deletes it
 	}
 	var end store.Batch
 	end.DeleteIdle(q.ID)
@@ -71,20 +71,21 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 }
 
 // checkRestored returns an error if an entry was deleted before all its messages were restored.
-func (ms *master) checkRestored(op string, q *store.QueueInfo, c Change) error {
-	if _, exists := ms.cfg.Store.Discarded(q.ID); !exists && c.Done < int(q.Depth) {
-		return broker.Errorf(broker.KindNotFound, op, "entry %d left the bin during the restore: it was deleted, or another restore has completed it", ms.queueNumber(q.ID))
+func (rb *recycleBin) checkRestored(op string, q *store.QueueInfo, c Change) error {
+	if _, exists := rb.master.cfg.Store.Discarded(q.ID); !exists && c.Done < int(q.Depth) {
+		return broker.Errorf(broker.KindNotFound, op, "entry %d left the bin during the restore: it was deleted, or another restore has completed it", rb.master.queueNumber(q.ID))
 	}
 	return nil
 }
 
 // restoreTarget returns the mailbox into which a bin entry is restored.
-func (ms *master) restoreTarget(ctx context.Context, op string, q *store.QueueInfo) (*mailbox, error) {
+func (rb *recycleBin) restoreTarget(ctx context.Context, op string, q *store.QueueInfo) (*mailbox, error) {
+	ms := rb.master
 	if q.Binned.Kind == store.KindSubscription {
-		return ms.restoreDurable(ctx, op, *q.Subscription)
+		return rb.restoreDurable(ctx, op, *q.Subscription)
 	}
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
-	_, err := ms.lookupQueue(op, q.Name)
+	_, err := ms.registry.lookupQueue(op, q.Name)
 	box, failed := ms.sessions.originalQueue(ctx, op, d)
 	if failed != nil || ReviewOf(ctx).DryRun {
 		return box, failed
@@ -92,12 +93,13 @@ func (ms *master) restoreTarget(ctx context.Context, op string, q *store.QueueIn
 	if failed = ms.retained.selectors.restore(op, q.Binned.Queue, box); failed != nil || err == nil || !q.Paused {
 		return box, failed
 	}
-	return box, ms.pause(ctx, op, box, true)
+	return box, box.pause(ctx, op, true)
 }
 
 // restoreDurable returns the mailbox of a durable subscription, and creates the subscription again
 // if it was deleted.
-func (ms *master) restoreDurable(ctx context.Context, op string, want store.Subscription) (*mailbox, error) {
+func (rb *recycleBin) restoreDurable(ctx context.Context, op string, want store.Subscription) (*mailbox, error) {
+	ms := rb.master
 	key := subscriber{want.Client, want.Name}
 	reg := &ms.registry
 	find := func() (box *mailbox, backfilling bool) {
@@ -136,7 +138,7 @@ func (ms *master) restoreDurable(ctx context.Context, op string, want store.Subs
 		created := box != nil && *box.durable == want
 		// A consumer whose topics are rewritten would replace the subscription.
 		if created && !broker.IsShared(&want) && withSingleTail(box.dest) == box.dest {
-			_ = ms.openDurable(ctx, want) // announces it to the bridges; if that fails, its subscriber has done so
+			_ = ms.admin.openDurable(ctx, want) // announces it to the bridges; if that fails, its subscriber has done so
 		}
 	}
 	if box == nil || *box.durable != want {

@@ -140,14 +140,15 @@ func TestRemoveWithoutQuorum(t *testing.T) {
 func TestBinExpiry(t *testing.T) {
 	now := time.UnixMilli(1e12)
 	ms := &master{cfg: &Config{Store: new(store.Store), Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: time.Hour, Bytes: 100}}}
+	ms.bin.master = ms
 	in := func(id store.QueueID, age time.Duration, depth, bytes uint64) store.QueueInfo {
 		return store.QueueInfo{ID: id, Depth: depth, Bytes: bytes, Binned: &store.Binned{Wall: now.Add(-age).UnixMilli()}}
 	}
 	all := []store.QueueInfo{in(1, time.Hour, 1, 10), in(2, 30*time.Minute, 1, 70), in(3, 3*time.Minute, 0, 0), in(4, time.Minute, 1, 60), in(5, time.Second, 0, 0)}
-	if got, want := ms.expiredBinEntries(all, false), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
+	if got, want := ms.bin.expired(all, false), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v, want %v", got, want)
 	}
-	if got, want := ms.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}, false), []store.QueueID{7}; !slices.Equal(got, want) {
+	if got, want := ms.bin.expired([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}, false), []store.QueueID{7}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v with an entry that is larger than the bin, want %v", got, want)
 	}
 }
@@ -155,11 +156,12 @@ func TestBinExpiry(t *testing.T) {
 // Removals from 50,000 queues do not evict older entries from the bin.
 func TestManyRemovals(t *testing.T) {
 	ms := &master{cfg: &Config{Store: new(store.Store), Now: func() time.Time { return time.UnixMilli(1e12) }, Bin: Bin{Keep: time.Hour, Bytes: 1 << 30}}}
+	ms.bin.master = ms
 	all := make([]store.QueueInfo, 50_000)
 	for i := range all {
 		all[i] = store.QueueInfo{ID: store.QueueID(i + 1), Depth: 1, Bytes: 100, Binned: &store.Binned{How: store.HowRemoved, Wall: 1e12}}
 	}
-	if got := ms.expiredBinEntries(all, false); len(got) > 0 {
+	if got := ms.bin.expired(all, false); len(got) > 0 {
 		t.Errorf("%d entries are deleted, including %d", len(got), got[0])
 	}
 }

@@ -17,22 +17,22 @@ import (
 //   - A purge leaves them in the mailbox; see queue.Machine.PurgeStored.
 //   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the
 //     request is forced or a subscription owner's.
-func (ms *master) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
+func (rb *recycleBin) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
 	if x.reason != ledger.Purged {
 		x.box.emptying.Add(1)
 		defer x.box.emptying.Add(-1)
 	}
-	if err := ms.moveVolatileToBin(ctx, op, x, false); err != nil {
+	if err := rb.moveVolatile(ctx, op, x, false); err != nil {
 		return err
 	}
 	if x.reason == ledger.Purged {
 		return propose(x)
 	}
-	return ms.withholding(op, x.box, func() error {
+	return x.box.withholding(op, func() error {
 		const passes = 100
 		review := ReviewOf(ctx)
 		for range passes { // a move or a dead letter can fail and return its message
-			if err := ms.moveVolatileToBin(ctx, op, x, true); err != nil {
+			if err := rb.moveVolatile(ctx, op, x, true); err != nil {
 				return err
 			}
 			if x.box.stats.volatile.Load() <= 0 || review.mayDestroy() {
@@ -45,18 +45,18 @@ func (ms *master) binVolatile(ctx context.Context, op string, x *exit, propose f
 	})
 }
 
-// moveVolatileToBin moves the waiting non-persistent messages to the bin. If the mailbox has any, it
+// moveVolatile moves the waiting non-persistent messages to the bin. If the mailbox has any, it
 // sets x.bin and x.mark.
-func (ms *master) moveVolatileToBin(ctx context.Context, op string, x *exit, urgent bool) (err error) {
+func (rb *recycleBin) moveVolatile(ctx context.Context, op string, x *exit, urgent bool) (err error) {
 	if x.box.stats.volatile.Load() <= 0 {
 		return nil
 	}
-	if x.bin, err = ms.removalBins.find(ctx, ms, x.box); err != nil {
+	if x.bin, err = rb.find(ctx, x.box); err != nil {
 		return err
 	}
-	defer ms.removalBins.release(x.bin)
+	defer rb.removals.release(x.bin)
 	z := &bulkOp{box: x.box, reason: x.reason, memory: true, urgent: urgent, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
-	c, err := ms.runBulkOp(ctx, op, Selection{}, z)
+	c, err := z.run(ctx, op, Selection{})
 	if err != nil {
 		return err
 	}
@@ -67,17 +67,18 @@ func (ms *master) moveVolatileToBin(ctx context.Context, op string, x *exit, urg
 }
 
 // withholding calls f, and withholds non-persistent arrivals until the log has applied the proposals of f.
-func (ms *master) withholding(op string, box *mailbox, f func() error) error {
+func (b *mailbox) withholding(op string, f func() error) error {
+	ms := b.shard.master
 	if err := ms.handover.beginRemoval(op); err != nil {
 		return err
 	}
 	end := func() {
-		box.shard.inbox.post(event{kind: evFunc, call: func() {
-			box.releaseWithheld()
+		b.shard.inbox.post(event{kind: evFunc, call: func() {
+			b.releaseWithheld()
 			ms.handover.endRemoval()
 		}})
 	}
-	if box.shard.runAndWait(ms.ctx, func() { box.withheld.requests++ }) != nil {
+	if b.shard.runAndWait(ms.ctx, func() { b.withheld.requests++ }) != nil {
 		end()
 		return broker.NotServing()
 	}

@@ -365,7 +365,7 @@ func (r *rig) blockedMove(name string, to message.Destination) (routed func()) {
 		<-wait
 		return forwardTo(m, "move", message.Destination{}, to)(ctx, msg)
 	}}
-	go func() { _, _ = m.runMove(r.t.Context(), "move", Selection{}, z) }()
+	go func() { _, _ = z.checkAndRun(r.t.Context(), "move", Selection{}) }()
 	synctest.Wait()
 	return func() { close(wait) }
 }

@@ -179,7 +179,7 @@ func (ms *master) beginQueueDeletion(op string, x *exit) (func(store.Outcome, er
 			return
 		}
 		x.applied(&out)
-		ms.queueDeleted(box.dest.Name, box)
+		box.unregister(box.dest.Name)
 	}, nil
 }
 
@@ -419,7 +419,7 @@ func (ms *master) collectQueue(b *mailbox) {
 		delete(reg.collecting, name)
 		reg.generation.Add(1)
 		reg.mu.Unlock()
-		ms.queueDeleted(name, b)
+		b.unregister(name)
 	})
 	if err != nil {
 		ms.logFailure(err, "Cannot delete an inactive queue", "queue", name)

@@ -528,11 +528,12 @@ func TestSendToAListDuringADeletion(t *testing.T) {
 		r.must(o.c.Create(queueNamed("b")))
 		c.advance(11 * time.Second)
 		m := r.b.current()
-		change, err := m.runMove(t.Context(), "move", Selection{}, &bulkOp{box: r.queueBox("src"), reason: ledger.Moved,
+		z := &bulkOp{box: r.queueBox("src"), reason: ledger.Moved,
 			to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
 				defer r.sweep()
 				return forwardTo(m, "move", message.Destination{}, queueNamed("a,b"))(ctx, msg)
-			}})
+			}}
+		change, err := z.checkAndRun(t.Context(), "move", Selection{})
 		if r.must(err); change != (Change{Left: 1}) || r.depth(queueNamed("a")) != 1 {
 			t.Errorf("got %+v, and a has %d messages", change, r.depth(queueNamed("a")))
 		}

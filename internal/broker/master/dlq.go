@@ -45,6 +45,10 @@ const propTopic = "quorate-original-topic"
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
 const rejectedCause = "Rejected by the consumer"
 
+// A deadLetterRouter is the part of a master that decides where a dead letter goes, and where a retry returns
+// it. The pending moves belong to the shards; see dlqMoves.
+type deadLetterRouter struct{ master *master }
+
 // moveToDLQ moves an undeliverable message to its dead letter queue, or discards it. The machine
 // holds the entry until the move completes.
 func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
@@ -161,7 +165,7 @@ func (b *dlqMove) passOnStartExcess() {
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove) {
 	letter := deadLetter(s.master.identities.asCopy(b.msg), b.box, b.fate, b.cause, s.master.now())
-	if retryable(b.msg) && s.master.keepsOriginIn(b.box.dest, b.box.dest, b.msg) {
+	if retryable(b.msg) && s.master.deadLetters.keepsOriginIn(b.box.dest, b.box.dest, b.msg) {
 		keepOrigin(letter, b.msg)
 	} else if b.box.durable != nil && !b.box.isOriginOf(letter) { // the rule that led to the subscription is gone
 		letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: b.box.dest.Name})
@@ -181,27 +185,28 @@ func (s *shard) addDeadLetter(b dlqMove) {
 
 // keepsOriginIn reports whether a dead letter keeps its first origin when it fails in d, or is moved there from the
 // queue from. Of several copies, only the one at the letter's destination does, or a retry would duplicate the message.
-func (ms *master) keepsOriginIn(d, from message.Destination, m *message.Message) bool {
-	if !hasFailed(m) || m.Original.IsZero() || ms.isDLQ(m.Original) {
+func (dl *deadLetterRouter) keepsOriginIn(d, from message.Destination, m *message.Message) bool {
+	ms := dl.master
+	if !hasFailed(m) || m.Original.IsZero() || ms.rules().isDLQ(m.Original) {
 		return false // no origin is worth keeping
 	}
-	if from != m.Destination && !ms.onlyCopy(from, m) {
+	if from != m.Destination && !dl.onlyCopy(from, m) {
 		return false
 	}
-	if ms.isDLQ(d) || d == sharedQueueOf(&ms.policy(d).DeadLetter) {
+	if ms.rules().isDLQ(d) || d == sharedQueueOf(&ms.policy(d).DeadLetter) {
 		return true
 	}
-	return ms.isDLQ(m.Destination) && ms.onlyCopy(d, m)
+	return ms.rules().isDLQ(m.Destination) && dl.onlyCopy(d, m)
 }
 
 // onlyCopy reports whether the rules store m nowhere but in the queue d.
-func (ms *master) onlyCopy(d message.Destination, m *message.Message) bool {
-	rt, err := ms.router.plannedRoute(m.Destination)
+func (dl *deadLetterRouter) onlyCopy(d message.Destination, m *message.Message) bool {
+	rt, err := dl.master.router.plannedRoute(m.Destination)
 	if err != nil || d.Kind != message.Queue {
 		return false
 	}
 	stores := func(to message.Destination) bool {
-		return to.Kind == message.Queue || len(ms.registry.durablesOf(to.Name)) > 0
+		return to.Kind == message.Queue || len(dl.master.registry.durablesOf(to.Name)) > 0
 	}
 	return !slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to != d && l.takes(m) && stores(l.to) })
 }
@@ -342,7 +347,7 @@ func (b *mailbox) deadLettersTo(p *policy.DeadLetter, e *queue.Entry, m *message
 	if failsAgain && (p.Kind == policy.DeadLetterIndividual || cause == queue.Expired) {
 		return message.Destination{}
 	}
-	to := b.shard.master.deadLetterDestination(p, b, from)
+	to := b.shard.master.deadLetters.destination(p, b, from)
 	if to.Kind.IsTopic() && isDeadLetter(m) && b.mayLoop(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause) {
 		to = sharedQueueOf(p) // with wildcard subscribers, each round through a topic would multiply the copies
 	}
@@ -369,7 +374,8 @@ func (b *mailbox) recipientsOf(e *queue.Entry, m *message.Message, fate letterFa
 
 // unroutableLetter returns the dead letter of a scheduled message that cannot reach its
 // destination. It returns nil if the policies of all its parts discard such a message.
-func (ms *master) unroutableLetter(m *message.Message, cause error) *message.Message {
+func (dl *deadLetterRouter) unroutableLetter(m *message.Message, cause error) *message.Message {
+	ms := dl.master
 	rt, err := ms.router.plannedRoute(m.Destination)
 	persistent := m.Persistent || err == nil && rt.persistent
 	var p *policy.DeadLetter
@@ -386,7 +392,7 @@ func (ms *master) unroutableLetter(m *message.Message, cause error) *message.Mes
 		return nil
 	}
 	from := &mailbox{dest: m.Destination}
-	fate := letterFate{from: m.Destination, to: ms.deadLetterDestination(p, from, m.Destination), life: p.Expiration}
+	fate := letterFate{from: m.Destination, to: dl.destination(p, from, m.Destination), life: p.Expiration}
 	letter := deadLetter(m, from, fate, cause.Error(), ms.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
@@ -410,10 +416,11 @@ func sharedQueueOf(p *policy.DeadLetter) message.Destination {
 	return message.Destination{Kind: message.Queue, Name: p.Queue}
 }
 
-// deadLetterDestination applies p to a message of b whose origin is from. No limit refuses a dead letter queue. Once half of
+// destination applies p to a message of b whose origin is from. No limit refuses a dead letter queue. Once half of
 // the destinations exist, a new one therefore needs a source that bounds their number; see deadLetterCreator. Other letters
 // share one queue. It has the strategy's affixes, because the shared dead letter queue can have other readers and limits.
-func (ms *master) deadLetterDestination(p *policy.DeadLetter, b *mailbox, from message.Destination) message.Destination {
+func (dl *deadLetterRouter) destination(p *policy.DeadLetter, b *mailbox, from message.Destination) message.Destination {
+	ms := dl.master
 	to, reg := ms.rules().confined(b.deadLetterDestination(p, from.Name)), &ms.registry
 	individual := to.Kind == message.Queue && to != sharedQueueOf(p)
 	if !individual || !reg.resources.halfOfDestinations() || reg.has(to) {
@@ -474,8 +481,8 @@ func (b *mailbox) isDLQ() bool {
 	return known&1 == 1
 }
 
-func (ms *master) isDLQ(d message.Destination) bool {
-	return d.Kind == message.Queue && ms.rules().Policies.IsDLQ(d.Name)
+func (rs *ruleSet) isDLQ(d message.Destination) bool {
+	return d.Kind == message.Queue && rs.Policies.IsDLQ(d.Name)
 }
 
 // minimalDeadLetter shortens a dead letter whose header is too long. It removes the properties that
@@ -558,8 +565,9 @@ func (b *mailbox) mayReceiveFrom(topic message.Destination) bool {
 	return rules.routesDeadLetters(topic) || slices.Contains(rules.deadLetterTargets(topic.Name), b)
 }
 
-// createDeadLetterTarget creates the destination of a dead letter, and those that it is forwarded to. It blocks.
-func (ms *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, err error) {
+// createTarget creates the destination of a dead letter, and those that it is forwarded to. It blocks.
+func (dl *deadLetterRouter) createTarget(letter *message.Message) (g dlqTarget, err error) {
+	ms := dl.master
 	d := letter.Destination
 	g.epoch = ms.registry.epoch.Load()
 	if d.Kind.IsTopic() {

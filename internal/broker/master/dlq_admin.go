@@ -292,7 +292,7 @@ func isASCIIDigit(c byte) bool { return '0' <= c && c <= '9' }
 // canRetry reports whether a dead letter may be sent to its original queue or topic. A topic needs
 // a durable subscription that would store it. The dead letter of a durable subscription returns
 // only to that subscription, because the topic's other subscribers have their own copies.
-func (ms *master) canRetry(m *message.Message) bool {
+func (dl *deadLetterRouter) canRetry(m *message.Message) bool {
 	if _, named := m.Property(propSubscription); named {
 		return false // even if the origin is a queue: a reload may have removed the rule that led to the topic
 	}
@@ -300,14 +300,14 @@ func (ms *master) canRetry(m *message.Message) bool {
 		return true
 	}
 	letter := withoutDeadLetterFields(m)
-	return slices.ContainsFunc(ms.registry.durablesOf(m.Original.Name), func(b *mailbox) bool { return b.accepts(letter, nil) })
+	return slices.ContainsFunc(dl.master.registry.durablesOf(m.Original.Name), func(b *mailbox) bool { return b.accepts(letter, nil) })
 }
 
 // isTarget reports whether d holds messages itself, unlike a list or a queue that only forwards.
 // A stored dead letter can name those as its origin, if it was a scheduled message that could not be routed.
-func (ms *master) isTarget(d message.Destination) bool {
-	rt, err := ms.router.plannedRoute(d)
-	diverted := slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool { // not only a part of a wildcard
+func (dl *deadLetterRouter) isTarget(d message.Destination) bool {
+	rt, err := dl.master.router.plannedRoute(d)
+	diverted := slices.ContainsFunc(dl.master.rules().Virtual.Composites, func(c policy.Composite) bool { // not only a part of a wildcard
 		return c.ForwardOnly && c.Covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
 	})
 	keeps := func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }
@@ -346,8 +346,8 @@ func withFailedAt(m *message.Message, from string) *message.Message {
 }
 
 // checkFailedHere refuses to retry a dead letter that withFailedAt has marked with another broker.
-func (ms *master) checkFailedHere(op string, m *message.Message) error {
-	if at := textProperty(m, propFailedAt); at != "" && at != ms.cfg.Name {
+func (dl *deadLetterRouter) checkFailedHere(op string, m *message.Message) error {
+	if at := textProperty(m, propFailedAt); at != "" && at != dl.master.cfg.Name {
 		return broker.Errorf(broker.KindInvalidDestination, op, "the dead letter of %s belongs to a subscriber at the broker %q: "+
 			"copy it to that topic for all subscribers, or add --force if that subscriber is here now", m.Original, broker.Clip(at))
 	}
@@ -398,13 +398,12 @@ func (b *mailbox) isOriginOf(letter *message.Message) bool {
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
 // returns nil if the message names none, or if the subscription no longer exists or is not confirmed yet. The
 // subscription of a bridge can have a successor.
-func (ms *master) subscriptionNamed(m *message.Message) *mailbox {
+func (reg *registry) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)
 	if !ok {
 		return nil
 	}
-	reg := &ms.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	b := reg.subs[subscriberOf(name)]

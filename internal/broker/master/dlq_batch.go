@@ -269,8 +269,8 @@ func (s *shard) moveToBin(b dlqMove) {
 	ms.wg.Go(func() {
 		var err error
 		if ms.cfg.Bin.Keep > 0 {
-			b.bin, err = ms.removalBins.find(ms.ctx, ms, b.box)
-			ms.removalBins.release(b.bin) // a stored message stays in its mailbox if the entry is gone
+			b.bin, err = ms.bin.find(ms.ctx, b.box)
+			ms.bin.removals.release(b.bin) // a stored message stays in its mailbox if the entry is gone
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
 			all := s.moves.binning[b.box]
@@ -609,7 +609,7 @@ func (s *shard) resolveDLQ(b dlqMove) {
 		pending.waiting = append(pending.waiting, b) // preserves the order of the moves
 		return
 	}
-	if g, ok := s.master.lookupDLQ(d); ok {
+	if g, ok := s.master.deadLetters.lookupTarget(d); ok {
 		s.addResolved(b, g)
 		return
 	}
@@ -623,7 +623,7 @@ func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
 	ms, first := s.master, pending.waiting[0].letter
 	pending.failed = false
 	ms.wg.Go(func() {
-		g, err := ms.createDeadLetterTarget(first)
+		g, err := ms.deadLetters.createTarget(first)
 		s.inbox.post(event{kind: evFunc, call: func() {
 			if err != nil {
 				if !pending.logged {
@@ -659,9 +659,10 @@ func (s *shard) retryCreateDLQs() {
 	}
 }
 
-// lookupDLQ returns the target for the dead letter destination d. It reports false if resolving the
+// lookupTarget returns the target for the dead letter destination d. It reports false if resolving the
 // target would block.
-func (ms *master) lookupDLQ(d message.Destination) (dlqTarget, bool) {
+func (dl *deadLetterRouter) lookupTarget(d message.Destination) (dlqTarget, bool) {
+	ms := dl.master
 	rules := ms.rules()
 	if rules.routesDeadLetters(d) {
 		return dlqTarget{}, false

@@ -241,7 +241,7 @@ func TestDeletedDeadLetterQueue(t *testing.T) {
 	b.DeleteQueue(box.id)
 	deleted := make(chan error, 1)
 	r.st.Propose(&b, func(_ store.Result, err error) {
-		r.b.current().queueDeleted("ActiveMQ.DLQ", box)
+		box.unregister("ActiveMQ.DLQ")
 		deleted <- err
 	})
 	reject(d, nil)

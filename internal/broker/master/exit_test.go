@@ -25,16 +25,15 @@ import (
 func TestOneExit(t *testing.T) {
 	removing := []string{"Remove", "Move", "Shift", "PurgeQueue", "DeleteQueue", "DeleteIdle", "Bin"}
 	allowed := map[string]string{
-		"bin.go find Bin":                              "creates an empty bin entry",
-		"bin.go findForJobs Bin":                       "creates an empty bin entry",
+		"bin_removal.go find Bin":                      "creates an empty bin entry",
+		"bin_removal.go findForJobs Bin":               "creates an empty bin entry",
 		"handover_state.go importState DeleteQueue":    "deletes the record of a handover",
-		"bin.go findForJobs DeleteIdle":                "deletes the empty queue that names a bin entry",
-		"bin.go restoreJobs Remove":                    "restores a job from the bin",
-		"bin_restore.go step Shift":                    "restores a message from the bin",
+		"bin_removal.go findForJobs DeleteIdle":        "deletes the empty queue that names a bin entry",
+		"bin_jobs.go restoreJobs Remove":               "restores a job from the bin",
 		"bin_restore.go RestoreFromBin DeleteIdle":     "deletes an empty bin entry",
 		"bin.go Forget DeleteQueue":                    "an operator deletes a bin entry",
-		"bin.go binExpiry DeleteQueue":                 "a bin entry exceeds binTime or binLimit",
-		"bin.go binExpiry DeleteIdle":                  "deletes an empty bin entry",
+		"bin_expiry.go expiry DeleteQueue":             "a bin entry exceeds binTime or binLimit",
+		"bin_expiry.go expiry DeleteIdle":              "deletes an empty bin entry",
 		"topic_retained.go remove Remove":              "removes a replaced retained message or session state",
 		"join_backfill.go flush DeleteQueue":           "deletes the empty marker of a backfill",
 		"join_marker.go unmark DeleteQueue":            "deletes the empty marker of a backfill",
@@ -385,7 +384,7 @@ func TestAuditFindsAnUncountedRemoval(t *testing.T) {
 		var lines logLines
 		r, q := newRig(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&lines, nil)) }), queueNamed("q")
 		r.connect("").sends(q, 1, 3)
-		box, err := r.b.current().lookupQueue("test", "q")
+		box, err := r.b.current().registry.lookupQueue("test", "q")
 		r.must(err)
 		_, err = r.b.current().proposeAndWait(t.Context(), "test", (&exit{box: box, reason: ledger.Purged}).batch(), nil)
 		r.must(err)
@@ -427,7 +426,7 @@ func TestFirstPartOfAListDiscardsNoScheduledMessage(t *testing.T) {
 			c.Policies.Entries = []policy.Entry{{Pattern: "metrics.>", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard })}}
 		})
 		for _, list := range []message.Destination{{Kind: message.TempQueue, Name: "gone,queue://orders"}, queueNamed("metrics.cpu,orders")} {
-			if letter := r.b.current().unroutableLetter(persistent(list, "1"), broker.ErrUnknown); letter == nil || !retryable(letter) {
+			if letter := r.b.current().deadLetters.unroutableLetter(persistent(list, "1"), broker.ErrUnknown); letter == nil || !retryable(letter) {
 				t.Errorf("the dead letter for %s is %+v", list, letter)
 			}
 		}

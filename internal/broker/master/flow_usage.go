@@ -622,7 +622,8 @@ func (u *usage) discardOffline(keep int64) {
 		}
 		if excess -= p.B / 2; box.stats.consumers.Load() == 0 {
 			half := Selection{Most: int(box.stats.volatile.Load()/2 + 1)}
-			_, _ = ms.runBulkOp(ms.ctx, "discard", half, &bulkOp{box: box, reason: ledger.OfflineSubscriber, memory: true, urgent: true}) // fails only if the mailbox or the term ends
+			z := &bulkOp{box: box, reason: ledger.OfflineSubscriber, memory: true, urgent: true}
+			_, _ = z.run(ms.ctx, "discard", half) // fails only if the mailbox or the term ends
 		}
 	}
 }

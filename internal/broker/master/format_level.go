@@ -56,7 +56,7 @@ func (ms *master) finishJobRestore() {
 			continue
 		}
 		for exists := true; exists && q.Depth > 0; q, exists = ms.cfg.Store.Queue(q.ID) {
-			_, err := ms.restoreJobs(ms.ctx, "restore from the bin", &q)
+			_, err := ms.bin.restoreJobs(ms.ctx, "restore from the bin", &q)
 			if err == nil {
 				return
 			}

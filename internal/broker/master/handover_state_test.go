@@ -137,10 +137,11 @@ func TestUnloggedMoveStopsAtTheFence(t *testing.T) {
 		m, box, _ := r.b.lookupQueue("move", q.Name)
 		forward, result := forwardTo(m, "move", q, a.temp(message.TempQueue, "t")), make(chan Change)
 		go func() {
-			c, _ := m.runBulkOp(t.Context(), "move", Selection{}, &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+			z := &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 				time.Sleep(time.Second)
 				return forward(ctx, m)
-			}})
+			}}
+			c, _ := z.run(t.Context(), "move", Selection{})
 			result <- c
 		}()
 		synctest.Wait()

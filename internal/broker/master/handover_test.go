@@ -388,10 +388,11 @@ func TestHandoverDuringMove(t *testing.T) {
 	var moveErr error
 	tasks.Go(func() {
 		master := r.b.current()
-		change, moveErr = master.runMove(context.Background(), "move", Selection{}, &bulkOp{box: r.queueBox("q"), reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		z := &bulkOp{box: r.queueBox("q"), reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			pause()
 			return forwardTo(master, "move", message.Destination{}, target)(ctx, m)
-		}})
+		}}
+		change, moveErr = z.checkAndRun(context.Background(), "move", Selection{})
 	})
 	await(t, running)
 	old := r.b.current()

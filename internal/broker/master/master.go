@@ -48,7 +48,9 @@ type master struct {
 	branches    branches     // XA branches
 	importing   atomic.Bool  // see restoreWithNotes
 	retained    retainedStore
-	removalBins removalBins // bin entries for removed messages
+	bin         recycleBin
+	deadLetters deadLetterRouter
+	admin       admin
 	orphanAcks  orphanAcks
 	totals      ledger.Counters // sum over all destinations
 	trace       tracer
@@ -103,6 +105,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.admission.limit = cfg.Limits.InFlight
 	ms.trace.init(ms)
 	ms.exitLog = ledger.NewLog(cfg.Logger)
+	ms.bin.master, ms.deadLetters.master, ms.admin.master = ms, ms, ms
 	ms.advisor.init(ms)
 	ms.usage.init(ms)
 	ms.scheduler.init(ms)
@@ -134,7 +137,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.wg.Go(ms.gcLoop)
 	ms.wg.Go(ms.durables.sharedCleanupLoop)
 	ms.wg.Go(ms.finishJobRestore)
-	ms.wg.Go(ms.binExpiryLoop)
+	ms.wg.Go(ms.bin.expiryLoop)
 	ms.wg.Go(ms.auditLoop)
 	ms.wg.Go(newSlowMonitor(ms).run)
 	if len(cfg.Destinations) > 0 {

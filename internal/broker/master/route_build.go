@@ -128,7 +128,7 @@ func (b *routeBuilder) add(ctx context.Context, op string, l leg, from *localCon
 		return b.addTopic(op, l, from.creator())
 	}
 	if l.box == nil {
-		if l.box, err = b.master.queueOrStandIn(ctx, op, d, from.creator()); err != nil {
+		if l.box, err = b.master.admin.queueOrStandIn(ctx, op, d, from.creator()); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ func (b *mailbox) hasOnlyRemoteConsumers() bool {
 func (a *strandAudit) find(box *mailbox) (*message.Message, *source) {
 	ctx, cancel := context.WithTimeout(a.master.ctx, strandAuditTimeout)
 	defer cancel()
-	page, _ := a.master.browse(ctx, "audit", box, Question{Most: strandAuditMessages, Bare: true})
+	page, _ := box.browse(ctx, "audit", Question{Most: strandAuditMessages, Bare: true})
 	waiting := slices.DeleteFunc(page.Messages, func(s Seen) bool { return s.busy || local(s.Message, nil) })
 	var m *message.Message
 	var route *source

@@ -77,7 +77,7 @@ func (s *scheduler) discardJob(ctx context.Context, id string, n store.JobID, du
 		return jobError(op, id, err)
 	}
 	v := binnedVolume(&j)
-	return s.master.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return s.removeJob(ctx, op, id, n, due, toBin) })
+	return s.master.bin.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return s.removeJob(ctx, op, id, n, due, toBin) })
 }
 
 // removeJob removes the job n after discardVia has checked the request. id names the job in errors.
@@ -86,10 +86,10 @@ func (s *scheduler) removeJob(ctx context.Context, op, id string, n store.JobID,
 	defer s.hold(n)()
 	var bin store.QueueID
 	if toBin {
-		if bin, err = ms.removalBins.findForJobs(ctx, ms); err != nil {
+		if bin, err = ms.bin.findForJobs(ctx); err != nil {
 			return err
 		}
-		defer ms.removalBins.release(bin)
+		defer ms.bin.removals.release(bin)
 	}
 	for { // retry if a delivery was already in flight
 		j, err := ms.cfg.Store.Job(n)
@@ -151,7 +151,7 @@ func (b *Broker) RemoveJobs(ctx context.Context, from, to int64) error {
 	}); err != nil || len(ids) == 0 {
 		return err
 	}
-	return ms.discardVia(ctx, op, v, v.bytes, func(toBin bool) error {
+	return ms.bin.discardVia(ctx, op, v, v.bytes, func(toBin bool) error {
 		for some := range slices.Chunk(ids, concurrentJobRemovals) {
 			var wg sync.WaitGroup
 			errs := make([]error, len(some))

@@ -306,7 +306,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		if o.unroutable, o.waits = m, forDLQ; retain {
 			m = m.With(broker.PropRetain, true) // for a retry
 		}
-		if send.msg = ms.unroutableLetter(m, err); send.msg == nil {
+		if send.msg = ms.deadLetters.unroutableLetter(m, err); send.msg == nil {
 			return nil
 		}
 		send = outgoing{msg: send.msg, size: int64(m.Size())}

@@ -107,7 +107,7 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 		if !s.hasTargets() && s.scheduled == nil {
 			return errNoRecipient
 		}
-		if err := c.master.park("copy", s); err != nil {
+		if err := c.master.deadLetters.park("copy", s); err != nil {
 			return err
 		}
 		if s.expiresUnseen() {

@@ -27,7 +27,7 @@ func withInflateLimit(m *message.Message, limit int) *message.Message {
 // Stamp.Network is set. A dead letter that an application sends to an ordinary destination is a new message.
 func (rs *ruleSet) stamp(m *message.Message, from *localConn) *message.Message {
 	ms := rs.master
-	dead := isDeadLetter(m) && (from.isTool() || !local(m, from) || ms.isDLQ(m.Destination))
+	dead := isDeadLetter(m) && (from.isTool() || !local(m, from) || ms.rules().isDLQ(m.Destination))
 	c := *m
 	switch ms.cfg.Force {
 	case AlwaysPersistent:

@@ -384,10 +384,10 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 		}
 		ended = func(out store.Outcome, err error) { ms.durables.deleted(x, &out, err) }
 	} else {
-		err := cmp.Or(c.mayAll(access.Delete, box.dest), ms.checkUnused(sessionOp, box))
+		err := cmp.Or(c.mayAll(access.Delete, box.dest), box.checkUnused(sessionOp))
 		x.reason, x.user = ledger.Deleted, userOf(c.reviewed(true))
 		if q, _ := ms.cfg.Store.Queue(box.id); err == nil && q.Depth > 0 && b.mayBin {
-			err = ms.discardVia(c.reviewed(true), sessionOp, box.volume(), 0, func(toBin bool) error { x.toBin = toBin; return nil })
+			err = ms.bin.discardVia(c.reviewed(true), sessionOp, box.volume(), 0, func(toBin bool) error { x.toBin = toBin; return nil })
 		}
 		if err == nil {
 			ended, err = ms.beginQueueDeletion(sessionOp, x)

@@ -139,5 +139,5 @@ func (ss *sessions) originalQueue(ctx context.Context, op string, d message.Dest
 	if session.IsQueue(d.Name) && !ReviewOf(ctx).DryRun {
 		ss.restartOfflineTime(session.ClientOf(d.Name))
 	}
-	return ss.master.queueOrStandIn(ctx, op, d, creator{})
+	return ss.master.admin.queueOrStandIn(ctx, op, d, creator{})
 }

@@ -433,7 +433,7 @@ func (b *Broker) Usage() UsageStats {
 		Memory: ms.usage.memory.Load(), MemoryLimit: l.Memory,
 		Store: ms.usage.store.used.Load(), StoreLimit: ms.usage.storeLimit().max,
 		Temp: ms.usage.temp.used.Load(), TempLimit: ms.usage.tempLimit().max,
-		Bin: st.Bin, BinLimit: ms.binLimit(),
+		Bin: st.Bin, BinLimit: ms.bin.limit(),
 		Blocked: int(ms.usage.blockedCount.Load()),
 	}
 }
@@ -543,7 +543,7 @@ type OldestMessage struct {
 // non-persistent messages.
 func (b *Broker) OldestMessage(ctx context.Context, queue string) (OldestMessage, error) {
 	const op = "find the oldest message"
-	ms, box, err := b.lookupQueue(op, queue)
+	_, box, err := b.lookupQueue(op, queue)
 	if err != nil {
 		return OldestMessage{}, err
 	}
@@ -567,7 +567,7 @@ func (b *Broker) OldestMessage(ctx context.Context, queue string) (OldestMessage
 		}
 	}
 	if box.stats.volatile.Load() > 0 {
-		page, err := ms.browse(ctx, op, box, Question{Most: 1, Bare: true})
+		page, err := box.browse(ctx, op, Question{Most: 1, Bare: true})
 		if err != nil {
 			return oldest, err
 		}

@@ -361,7 +361,7 @@ func (ds *durables) drop(ctx context.Context, op string, x exit) error {
 		return inUse(box.durable)
 	}
 	blocked := true // until a proposal takes over the call of endDelete
-	err := ds.master.discardAll(ctx, op, x, func(x *exit) error {
+	err := ds.master.bin.discardAll(ctx, op, x, func(x *exit) error {
 		if !blocked && !box.beginDelete() {
 			return inUse(box.durable)
 		}

@@ -136,7 +136,7 @@ func (r *subscribeRequest) checkBroker() error {
 			return err
 		}
 	}
-	return cmp.Or(c.master.checkIntact(spec), c.awaitEarlierSends())
+	return cmp.Or(c.master.admin.checkIntact(spec), c.awaitEarlierSends())
 }
 
 // newSubscription charges the subscription to the user's limits, and creates it. nameBytes is the length of the

@@ -396,7 +396,7 @@ const matchAllSelector = "TRUE"
 // matchAllSelector represents an empty cache, which admits every job; see condition. It also replaces selectors that
 // are not loaded yet, or that the consumer advisories would not show to the reader.
 func (c *selectorCache) describe(d message.Destination, reader *localConn) string {
-	box, err := c.master.lookupQueue("list cached selectors", d.Name)
+	box, err := c.master.registry.lookupQueue("list cached selectors", d.Name)
 	if err != nil || !c.tracks(box) {
 		return ""
 	}

@@ -468,7 +468,7 @@ func TestDelayRecordsEndWithTheirMessages(t *testing.T) {
 		"delete": func(r *rig) error { return r.b.Delete(context.Background(), q.Name) },
 		"older master": func(r *rig) error {
 			var b store.Batch
-			box, _ := r.b.current().lookupQueue("test", q.Name)
+			box, _ := r.b.current().registry.lookupQueue("test", q.Name)
 			b.Remove(box.id, store.Pos{Seq: 1})
 			_, err := r.b.current().retained.state.propose(&b)
 			r.failover()

@@ -124,7 +124,7 @@ var Mutants = []Mutant{
 			up := 1
 			for _, p := range n.replica.Status().Peers { if p.Up { up++ } }
 			return up >= n.cfg.Store.Replicas }`),
-			before("internal/broker/master/admin_discard.go", "return remove(toBin)", `toBin = toBin && ms.cfg.OperatorMaySend("all nodes are up")`)...)},
+			before("internal/broker/master/admin_discard.go", "return remove(toBin)", `toBin = toBin && rb.master.cfg.OperatorMaySend("all nodes are up")`)...)},
 	{"displacing", "a move into a full queue drops older messages (f21176c1)",
 		never("internal/broker/master/flow_queue_limit.go", "noDrop || b.intake.cannotDrop()")},
 	{"unreserved", "messages in flight exceed the limit of a queue (f21176c1)",
