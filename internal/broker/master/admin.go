@@ -315,9 +315,7 @@ func (b *Broker) Disconnect(id string) error {
 	if ms == nil {
 		return &broker.Error{Kind: broker.KindNotMaster, Op: "disconnect", Detail: "this node is not the master"}
 	}
-	ms.conns.Lock()
-	c := ms.conns.ids[id]
-	ms.conns.Unlock()
+	c := ms.conns.byID(id)
 	if c == nil {
 		return &broker.Error{Kind: broker.KindNotFound, Op: "disconnect", Detail: id, Err: ErrNoConnection}
 	}
@@ -333,7 +331,7 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 		return
 	}
 	if !d.IsZero() {
-		q, t := ms.find(d)
+		q, t := ms.registry.find(d)
 		switch {
 		case q != nil:
 			q.stats.reset()
@@ -350,7 +348,7 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 		t.stats.reset()
 		t.durableStats.reset()
 	}
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		c.stats.reset()
 	}
 }

@@ -341,7 +341,7 @@ func (b *Broker) Find(keep func(*Found) bool) []Found {
 	if ms == nil {
 		return nil
 	}
-	inFlight := ms.inFlight()
+	inFlight := ms.conns.inFlight()
 	out := []Found{}
 	for _, some := range [][]Found{ms.registry.listed(), ms.registry.temporary()} {
 		for i := range some {
@@ -373,7 +373,7 @@ func (b *Broker) Walk(fn func(*Found) bool) {
 	if ms == nil {
 		return
 	}
-	inFlight := ms.inFlight()
+	inFlight := ms.conns.inFlight()
 	var f Found
 	for _, some := range [][]Found{ms.registry.listed(), ms.registry.temporary()} {
 		for i := range some {

@@ -201,7 +201,7 @@ func (b *Broker) DeleteTopic(name string) error {
 		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	<-ms.registry.stored.restored
-	if _, t := ms.find(d); t == nil {
+	if _, t := ms.registry.find(d); t == nil {
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
 	}
 	if err := ms.registry.checkNoSubscribers(op, d); err != nil {

@@ -314,7 +314,7 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 		for peer := range a.bridges.Range {
 			emit(Event{Kind: bridgeStarted, bridge: peer.(*bridgePeer)})
 		}
-		for _, c := range a.master.connections() {
+		for _, c := range a.master.conns.list() {
 			if peer := c.duplexPeer(); peer != nil {
 				emit(Event{Kind: bridgeStarted, bridge: peer})
 			}
@@ -328,7 +328,7 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	if !of.has("Connection") && !of.has("Consumer") && !of.has("Producer") {
 		return
 	}
-	for _, c := range a.master.connections() {
+	for _, c := range a.master.conns.list() {
 		if of.has("Connection") {
 			emit(Event{Kind: ConnectionStarted, Conn: c})
 		}

@@ -135,7 +135,7 @@ func (c *localConn) maySendAll(d message.Destination) error {
 func (c *localConn) recheckRequest(checked *broker.Principal, sends []outgoing, acks []*ackSet) error {
 	p := c.Principal.Load()
 	if p != nil && p.Final && !p.Closing && p.Guard != c.master.cfg.Access() { // AccessChanged does not reach deferred work
-		p = c.master.principalFor(c.UserRecord())
+		p = c.master.deferred.principalFor(c.UserRecord())
 		c.Principal.Store(p)
 	}
 	if p == nil || p == checked {
@@ -301,10 +301,10 @@ func (b *Broker) AccessChanged() {
 	ms.registry.mu.RLock()
 	ms.registry.stored.addAll() // the change may have introduced permissions
 	ms.registry.mu.RUnlock()
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		c.refreshPrincipal()
 	}
-	ms.refreshDetached()
+	ms.detached.refresh()
 	ms.createDeniedQueues() // last, because it waits for the log
 }
 

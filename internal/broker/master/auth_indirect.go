@@ -2,7 +2,6 @@ package master
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 
@@ -148,10 +147,10 @@ func (c *localConn) stripForgedAdvisory(m *message.Message) *message.Message {
 	return m
 }
 
-// stripForeignAdvisory returns another broker's advisory without the content of the message that it reports. That broker
+// stripForeign returns another broker's advisory without the content of the message that it reports. That broker
 // does not know who may read the message here; see publishRestricted.
-func (ms *master) stripForeignAdvisory(m *message.Message) *message.Message {
-	if ms.cfg.Access == nil || !broker.IsAdvisory(m.Destination) || local(m, nil) {
+func (a *advisor) stripForeign(m *message.Message) *message.Message {
+	if a.master.cfg.Access == nil || !broker.IsAdvisory(m.Destination) || local(m, nil) {
 		return m
 	}
 	o := &message.Message{ID: m.ID, Identity: m.Identity, Destination: m.Destination, Original: m.Original, Timestamp: m.Timestamp}
@@ -194,53 +193,6 @@ func (c *localConn) ignoresRequest(m *message.Message, done func(error)) bool {
 	return true
 }
 
-// Deferred work runs after the request that caused it: a will, the expiry of a session, or a
-// scheduled message. It keeps a record of its user, and runs with that user's current permissions.
-
-// recordOrClaim is userRecord for work that may run after the broker has got logins.
-func (c *connection) recordOrClaim() string {
-	return cmp.Or(c.UserRecord(), byClaim+broker.Clip(c.Info().User))
-}
-
-// principalFor returns the current permissions of a recorded user. A user who was removed has none.
-// The result is nil if the broker has no logins, or if the record is empty.
-func (ms *master) principalFor(record string) *broker.Principal {
-	if ms.cfg.Access == nil || record == "" {
-		return nil
-	}
-	guard := ms.cfg.Access()
-	if claimed, ok := strings.CutPrefix(record, byClaim); ok {
-		record = guard.RecordOfClaim(claimed)
-	}
-	if id := guard.Resume(record); id != nil {
-		return &broker.Principal{Guard: guard, User: id, Final: true}
-	}
-	return &broker.Principal{Guard: guard.WithoutPermissions(), User: access.Removed(record), Final: true}
-}
-
-// onBehalfOf opens an internal connection that has the current permissions of a recorded user.
-func (ms *master) onBehalfOf(record string) *localConn {
-	c := ms.internalConn("")
-	c.Principal.Store(ms.principalFor(record))
-	if strings.HasPrefix(record, byClaim) {
-		c.scheduledBy = record
-	}
-	return c
-}
-
-// sendDeferred sends a message with the current permissions of the user with that record, and returns
-// when the message is confirmed. The message must have an ID.
-func (ms *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message) error {
-	if ms.ctx.Err() != nil {
-		return &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "this node is not the master"}
-	}
-	user := ms.onBehalfOf(record)
-	user.Info().ClientID = clientID // lets the client's own No Local subscriptions recognize the message
-	defer user.Close()
-	defer context.AfterFunc(ctx, user.Cancel)() // ends a send that flow control has blocked
-	return user.await(ctx, func(done func(error)) error { return user.closedError(user.Send(m, nil, done)) })
-}
-
 // IsOwnerNote reports whether a note names the owner of a session.
 func IsOwnerNote(note string) bool { return strings.HasPrefix(note, broker.OwnerNotePrefix) }
 
@@ -270,11 +222,10 @@ func (c *localConn) mayReceive(from, to message.Destination) bool {
 }
 
 // ownerNotes returns the owner notes of a client id. There are two while the owner changes.
-func (ms *master) ownerNotes(client string) (all []string, err error) {
-	ret := &ms.retained
+func (ret *retainedStore) ownerNotes(client string) (all []string, err error) {
 	select {
 	case <-ret.loaded:
-	case <-ms.ctx.Done():
+	case <-ret.master.ctx.Done():
 		return nil, broker.NotServing()
 	}
 	ret.mu.Lock()
@@ -287,35 +238,6 @@ func (ms *master) ownerNotes(client string) (all []string, err error) {
 	return all, nil
 }
 
-// ownerPrincipal returns the current permissions of the owner of a persistent session. It returns
-// nil if the session has no owner, which is the case if it was stored without a login.
-func (ms *master) ownerPrincipal(client string) (*broker.Principal, error) {
-	notes, err := ms.ownerNotes(client)
-	if len(notes) == 0 {
-		return nil, err
-	}
-	record, err := ms.currentRecord(ms.ctx, strings.TrimPrefix(slices.Min(notes), broker.OwnerNotePrefix))
-	if err != nil {
-		return nil, err
-	}
-	return ms.principalFor(record), nil
-}
-
-// currentRecord returns a record with its user's current LDAP groups, or an error while the permissions of that user are unknown.
-func (ms *master) currentRecord(ctx context.Context, record string) (string, error) {
-	if ms.cfg.Access == nil {
-		return record, nil
-	}
-	guard := ms.cfg.Access()
-	if guard.Pending() {
-		return "", errPermissionsPending
-	}
-	if ask := guard.Refresher(record); ask != nil {
-		return ask(ctx)
-	}
-	return record, nil
-}
-
 // mayUseClientID returns an error if the connection's client id belongs to another user's
 // persistent session, unless the connecting user may read all subscriptions of that
 // session, or shares the client id. The check applies to every protocol. The error names no topic.
@@ -323,7 +245,7 @@ func (c *localConn) mayUseClientID() error {
 	if !c.authEnabled() || c.Info().ClientID == "" || c.Info().AsOwner {
 		return nil
 	}
-	notes, err := c.master.ownerNotes(c.Info().ClientID)
+	notes, err := c.master.retained.ownerNotes(c.Info().ClientID)
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
 	}
@@ -383,7 +305,7 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 
 // mayAddToSession is mayAddDurable for any subscription or queue of a client id. ofMQTT means that it has an MQTT name.
 func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
-	notes, err := c.master.ownerNotes(client)
+	notes, err := c.master.retained.ownerNotes(client)
 	if len(notes) == 0 && ofMQTT { // an imported session has no owner
 		if err := c.mayReadSession(client, session.IsSubscription); err != nil {
 			return c.refuseSessionOf(client, err)

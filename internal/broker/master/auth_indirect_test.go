@@ -708,7 +708,7 @@ func TestRemovedUserDoesNotBecomeItsNamesake(t *testing.T) {
 	if got := owner.OwnerNote(); got != note {
 		t.Errorf("got the note %s, want %s", got, note)
 	}
-	wantKind(t, r.b.current().sendDeferred(t.Context(), owner.(*localConn).UserRecord(), "device", persistent(queueNamed("hidden.q"), "x")), broker.KindSecurity)
+	wantKind(t, r.b.current().deferred.send(t.Context(), owner.(*localConn).UserRecord(), "device", persistent(queueNamed("hidden.q"), "x")), broker.KindSecurity)
 }
 
 func TestTopicsOfADurableListAreParsedOnce(t *testing.T) {

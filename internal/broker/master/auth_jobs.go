@@ -199,7 +199,7 @@ func (s *jobSender) maySend(ms *master, m, due *message.Message) error {
 		s.conn = ms.internalConn("") // the connection owns no resources, and ends with the term as master
 	}
 	if guard != s.guard || record != s.record {
-		p := ms.principalFor(record)
+		p := ms.deferred.principalFor(record)
 		p.AnyTopic = true
 		s.conn.Principal.Store(p)
 		s.guard, s.record = guard, record

@@ -59,7 +59,7 @@ func TestBlockedRequestAfterARevocation(t *testing.T) {
 	for name, request := range map[string]func(*rig, *client, broker.Tx) error{
 		"send": func(_ *rig, c *client, _ broker.Tx) error { return c.trySend(persistent(q, "2"), nil) },
 		"will": func(r *rig, c *client, _ broker.Tx) error {
-			return c.local().master.sendDeferred(r.t.Context(), c.local().UserRecord(), "", persistent(q, "2"))
+			return c.local().master.deferred.send(r.t.Context(), c.local().UserRecord(), "", persistent(q, "2"))
 		},
 		"commit": commit,
 		"acknowledgement": func(r *rig, c *client, tx broker.Tx) error {

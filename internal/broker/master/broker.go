@@ -220,27 +220,7 @@ func (b *Broker) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, 
 	if ms == nil {
 		return nil, broker.NotServing()
 	}
-	return b.host.Connect(ms.ctx, info, out, ms.connectDirect)
-}
-
-// connectDirect opens the connection of an authenticated client of the master's own ports.
-func (ms *master) connectDirect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.Conn, err error) {
-	if info.AsOwner && ms.cfg.Access != nil {
-		if p, err = ms.ownerPrincipal(info.ClientID); err != nil {
-			return nil, err
-		}
-	}
-	if info.Node = ""; !ms.edgeGate.await(ms.ctx) {
-		return nil, broker.NotServing()
-	}
-	c, err := ms.connect(info, p, out)
-	if err != nil {
-		return nil, err
-	}
-	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
-	c.EndWithToken()
-	ms.observe(Event{Kind: ConnectionStarted, Conn: c})
-	return c, nil
+	return b.host.Connect(ms.ctx, info, out, ms.conns.connectDirect)
 }
 
 // A Writer proposes batches of operations. done is called once for each batch, in the order of the

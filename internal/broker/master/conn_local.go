@@ -119,7 +119,7 @@ func (c *localConn) Close() {
 	c.endProducers()
 	c.master.wills.connClosed(c.main) // before the client id is free
 	defer close(c.done)
-	if c.master.disconnect(c.main); c.master.ctx.Err() == nil {
+	if c.master.conns.disconnect(c.main); c.master.ctx.Err() == nil {
 		c.master.observe(Event{Kind: ConnectionStopped, Conn: c.main})
 	}
 }

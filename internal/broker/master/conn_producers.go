@@ -37,7 +37,7 @@ func (c *localConn) AddProducer(id string, to message.Destination) {
 }
 
 func (c *localConn) addProducer(id string, to message.Destination) {
-	p := &producer{to: to, count: c.master.producersOf(to)}
+	p := &producer{to: to, count: c.master.registry.producersOf(to)}
 	c.mu.Lock()
 	_, known := c.producerSet.all[id]
 	if known || c.mu.closed {
@@ -131,8 +131,7 @@ func (c *localConn) endProducers() {
 
 // producersOf returns the producer count of a destination, or nil if the destination does not
 // exist.
-func (ms *master) producersOf(d message.Destination) *atomic.Int64 {
-	reg := &ms.registry
+func (reg *registry) producersOf(d message.Destination) *atomic.Int64 {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	switch d.Kind {

@@ -328,12 +328,12 @@ func (ms *master) sweep() {
 
 // keepProducersTargets keeps the destinations of announced producers, which may lack the permission to create them again.
 func (ms *master) keepProducersTargets() {
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		if !c.producerSet.named.Load() {
 			continue
 		}
 		for _, p := range c.producers() {
-			if q, t := ms.find(p.to); q != nil {
+			if q, t := ms.registry.find(p.to); q != nil {
 				q.lastUse.use(ms.now())
 			} else if t != nil {
 				t.lastUse.use(ms.now())

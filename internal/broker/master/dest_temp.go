@@ -328,7 +328,7 @@ func (c *localConn) parkMirror(dest message.Destination) bool {
 	if !ok {
 		return false
 	}
-	d := c.master.detachedClientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+	d := c.master.detached.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
 	if d == nil || d.parked[dest] != nil {
 		return false
 	}
@@ -372,7 +372,7 @@ func (c *localConn) detachTemp(dest message.Destination) bool {
 	reg := &c.master.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	d, temp := c.master.detachedClientLocked(c.Info().ID, c.Info().User, c.Principal.Load()), reg.temps[dest]
+	d, temp := c.master.detached.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load()), reg.temps[dest]
 	if d == nil || temp == nil {
 		return false
 	}
@@ -451,7 +451,7 @@ func (ms *master) reserveTemp(dest message.Destination) {
 	if _, deleted := ms.detached.deleted[dest]; deleted || reg.temps[dest] != nil {
 		return
 	}
-	d := ms.detachedClientLocked(unknownOwner, "", nil)
+	d := ms.detached.clientLocked(unknownOwner, "", nil)
 	d.until = ms.began.Add(ms.cfg.TempGrace)
 	if len(d.temps) >= maxTemps {
 		return

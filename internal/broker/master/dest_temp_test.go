@@ -142,7 +142,7 @@ func TestTransferWouldDiscardParkedReplies(t *testing.T) {
 	if _, complete := watch(); complete || r.b.VolatileMessages() != 1 {
 		t.Errorf("complete is %v with %d volatile messages, want false with 1", complete, r.b.VolatileMessages())
 	}
-	r.b.current().expireDetached(time.Now().Add(2 * time.Hour))
+	r.b.current().detached.expire(time.Now().Add(2 * time.Hour))
 	if _, complete := watch(); !complete {
 		t.Error("an expired mirror prevents a transfer")
 	}
@@ -164,7 +164,7 @@ func TestParkedMirrorExpires(t *testing.T) {
 	bridge.c.Close()
 	wantKind(t, replier.trySend(persistent(to, "refused"), nil), broker.KindInvalidDestination)
 	requester := create("")
-	if m := r.b.current(); !m.expireDetached(time.Now()) || m.expireDetached(time.Now().Add(2*time.Hour)) {
+	if m := r.b.current(); !m.detached.expire(time.Now()) || m.detached.expire(time.Now().Add(2*time.Hour)) {
 		t.Fatal("the mirror is not kept for exactly the period")
 	}
 	replier.send(persistent(to, "direct"), nil)

@@ -84,7 +84,7 @@ func (c *localConn) CountRefused(m *message.Message) {
 
 // ledgerOf returns the ledger of a destination, nil if the destination does not exist.
 func (ms *master) ledgerOf(d message.Destination) *ledger.Counters {
-	switch q, t := ms.find(d); {
+	switch q, t := ms.registry.find(d); {
 	case q != nil:
 		return &q.ledger
 	case t != nil:
@@ -147,7 +147,7 @@ func (ms *master) auditLoop() {
 
 // logDiscardedAtStop logs the non-persistent messages that are lost because this node stops being master.
 func (ms *master) logDiscardedAtStop() {
-	messages, destinations := ms.countVolatile()
+	messages, destinations := ms.handover.countVolatile()
 	if messages -= ms.handover.passed.Load(); messages > 0 {
 		ms.cfg.Logger.Warn("Discarding messages that are only in memory: this node is no longer master", "messages", messages, "destinations", destinations)
 	}

@@ -484,7 +484,7 @@ func (u *usage) holders(measure func(*counters) holder) []holder {
 			add(b, b.dest.String)
 		}
 	}
-	for _, c := range u.master.connections() {
+	for _, c := range u.master.conns.list() {
 		for _, s := range c.subscriptions() {
 			for _, l := range s.currentSources() {
 				if l.box.isTopicSubscriber() {

@@ -52,6 +52,8 @@ type HandoverReport struct {
 
 // handoverProgress is the progress of a planned transfer.
 type handoverProgress struct {
+	master *master
+
 	begun  atomic.Bool  // no new client is accepted, and most deliveries have stopped
 	sealed atomic.Bool  // the state is being exported, so no request is accepted and nothing is delivered
 	passed atomic.Int64 // messages that are in the log for the next master
@@ -131,8 +133,8 @@ func (b *Broker) BeginHandover(ctx context.Context, o HandoverOptions) {
 	if !o.Lossless {
 		_ = ms.countArrivals(ctx) // after an error, the handover may only pass on more
 	}
-	if o.Lossless || ms.volatileBytes() <= ms.handoverLimit() {
-		ms.expectGrowth(cmp.Or(o.Size, math.MaxInt64))
+	if o.Lossless || ms.handover.volatileBytes() <= ms.handover.limit() {
+		ms.handover.expectGrowth(cmp.Or(o.Size, math.MaxInt64))
 	}
 	ms.stopping.Store(true)
 	ms.handover.begun.Store(true)
@@ -141,9 +143,9 @@ func (b *Broker) BeginHandover(ctx context.Context, o HandoverOptions) {
 	}
 	poll := time.NewTicker(handoverPoll)
 	defer poll.Stop()
-	fragile := ms.fragileConns()
+	fragile := ms.handover.fragileConns()
 	for last, moved := -1, time.Now(); ; {
-		n := ms.unsettled(fragile) + len(ms.branches.preparedVolatileAcks())
+		n := ms.handover.unsettled(fragile) + len(ms.branches.preparedVolatileAcks())
 		if n != last {
 			last, moved = n, time.Now()
 		}
@@ -168,8 +170,8 @@ func (b *Broker) BeginHandover(ctx context.Context, o HandoverOptions) {
 }
 
 // fragileConns returns the fragileOwner of each mailbox that has messages.
-func (ms *master) fragileConns() (all map[*relayConn]*localConn) {
-	for _, box := range ms.volatileMailboxes() {
+func (h *handoverProgress) fragileConns() (all map[*relayConn]*localConn) {
+	for _, box := range h.volatileMailboxes() {
 		if c, rc := box.fragileOwner(); rc != nil {
 			put(&all, rc, c)
 		}
@@ -204,8 +206,8 @@ func (b *Broker) EdgeBacklogs() map[string]int64 {
 
 // unsettled returns the number of deliveries to direct, fragile and XA clients that the next master would repeat.
 // It includes the deliveries that open transactions have acknowledged.
-func (ms *master) unsettled(fragile map[*relayConn]*localConn) (n int) {
-	for _, c := range ms.connections() {
+func (h *handoverProgress) unsettled(fragile map[*relayConn]*localConn) (n int) {
+	for _, c := range h.master.conns.list() {
 		if rc, ok := c.Outlet.(*relayConn); c.relayed() && !(ok && (fragile[rc] != nil || rc.usesXA())) { // a later prepare could hold a non-persistent message
 			continue
 		}
@@ -263,11 +265,11 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	ms.stopping.Store(true)
 	ms.handover.begun.Store(true)
 	b.freezeEdges(ctx)
-	ms.awaitClosing(ctx)
+	ms.handover.awaitClosing(ctx)
 	wills := ms.wills.handOver(ctx)
 	ms.handover.sealed.Store(true)
-	ms.awaitRemovals(ctx)
-	report, err := ms.exportState(ctx, wills)
+	ms.handover.awaitRemovals(ctx)
+	report, err := ms.handover.export(ctx, wills)
 	if err != nil {
 		report = HandoverReport{Discarded: b.VolatileMessages()}
 		report.Excess = report.Discarded
@@ -281,8 +283,8 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 }
 
 // awaitClosing waits until the connections that are being closed have detached their objects.
-func (ms *master) awaitClosing(ctx context.Context) {
-	for _, c := range ms.connections() {
+func (h *handoverProgress) awaitClosing(ctx context.Context) {
+	for _, c := range h.master.conns.list() {
 		c.mu.Lock()
 		closing := c.mu.closed
 		c.mu.Unlock()
@@ -302,7 +304,7 @@ func (b *Broker) VolatileMessages() int64 {
 	if ms == nil {
 		return 0
 	}
-	messages, _ := ms.countVolatile()
+	messages, _ := ms.handover.countVolatile()
 	return messages
 }
 
@@ -332,14 +334,14 @@ func (b *Broker) WatchHandover() func() (size int64, complete bool) {
 		for e := range ms.branches.preparedVolatileAcks() {
 			note(e, nil)
 		}
-		for _, box := range ms.volatileMailboxes() {
+		for _, box := range ms.handover.volatileMailboxes() {
 			size += box.stats.volatileBytes.Load()
 			if ms.losesBacklog(box, (*localConn).mayEndAtTransfer) {
 				note(box, box)
 			}
 		}
 		waiting = still
-		return size, len(waiting) == 0 && size <= ms.handoverLimit()
+		return size, len(waiting) == 0 && size <= ms.handover.limit()
 	}
 }
 
@@ -409,24 +411,24 @@ func (c *localConn) acksOutliveConsumer() bool {
 
 // countVolatile returns the number of messages that are not in the store, and the number of
 // mailboxes that have such messages.
-func (ms *master) countVolatile() (messages, mailboxes int64) {
-	for _, box := range ms.volatileMailboxes() {
+func (h *handoverProgress) countVolatile() (messages, mailboxes int64) {
+	for _, box := range h.volatileMailboxes() {
 		messages += box.stats.volatile.Load()
 		mailboxes++
 	}
 	return messages, mailboxes
 }
 
-func (ms *master) volatileMailboxes() []*mailbox {
-	boxes := ms.registry.boxes()
-	for _, c := range ms.connections() {
+func (h *handoverProgress) volatileMailboxes() []*mailbox {
+	boxes := h.master.registry.boxes()
+	for _, c := range h.master.conns.list() {
 		for _, s := range c.subscriptions() {
 			if box := s.topicMailbox(); box != nil && !s.readsAdvisories() {
 				boxes = append(boxes, box)
 			}
 		}
 	}
-	return slices.DeleteFunc(append(boxes, ms.detachedMailboxes()...), func(box *mailbox) bool { return box.stats.volatile.Load() <= 0 })
+	return slices.DeleteFunc(append(boxes, h.master.detached.mailboxes()...), func(box *mailbox) bool { return box.stats.volatile.Load() <= 0 })
 }
 
 // syncLog waits until the log has applied all earlier proposals.
@@ -520,11 +522,11 @@ func (h *handoverProgress) endRemoval() { h.removals.Add(-1) }
 // awaitRemovals waits until the running operations have finished their current steps, and until no
 // non-persistent message is being dead-lettered. Flow control may block a move, so the wait uses at most
 // a quarter of the time that ctx has left.
-func (ms *master) awaitRemovals(ctx context.Context) {
+func (h *handoverProgress) awaitRemovals(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(ms.ctx, cancel)()
-	if ms.syncLog(ctx) != nil || ms.syncShards(ctx) != nil { // a send in flight can start a resend
+	defer context.AfterFunc(h.master.ctx, cancel)()
+	if h.master.syncLog(ctx) != nil || h.master.syncShards(ctx) != nil { // a send in flight can start a resend
 		return
 	}
 	limit := timing.Timeout(handoverRemovals)
@@ -532,7 +534,7 @@ func (ms *master) awaitRemovals(ctx context.Context) {
 		limit = time.Until(deadline) / 4
 	}
 	defer time.AfterFunc(limit, cancel).Stop()
-	for ms.handover.removals.Load() > 0 || ms.movesVolatile(ctx) {
+	for h.removals.Load() > 0 || h.movesVolatile(ctx) {
 		select {
 		case <-time.After(handoverPoll):
 		case <-ctx.Done():
@@ -542,9 +544,9 @@ func (ms *master) awaitRemovals(ctx context.Context) {
 }
 
 // movesVolatile reports whether a mailbox with non-persistent messages has pending moves.
-func (ms *master) movesVolatile(ctx context.Context) bool {
+func (h *handoverProgress) movesVolatile(ctx context.Context) bool {
 	var moving atomic.Bool
-	for _, s := range ms.shards {
+	for _, s := range h.master.shards {
 		if s.runAndWait(ctx, func() {
 			for box := range s.boxes {
 				if box.stats.volatile.Load() > 0 {
@@ -564,9 +566,9 @@ func (ms *master) movesVolatile(ctx context.Context) bool {
 
 // fence refuses all further changes of messages, and waits until the earlier ones are submitted. A later
 // change could leave a confirmed message in the memory of this master, after the export has read it.
-func (ms *master) fence(ctx context.Context) error {
-	ms.handover.fenced.Store(true)
-	for ms.handover.changing.Load() > 0 {
+func (h *handoverProgress) fence(ctx context.Context) error {
+	h.fenced.Store(true)
+	for h.changing.Load() > 0 {
 		if err := timing.Sleep(ctx, handoverPoll); err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ const detachedCheck = 100 * time.Millisecond
 // are expected to reconnect. These objects keep receiving messages. The registry's lock guards
 // them.
 type detached struct {
+	master  *master
 	clients map[string]*detachedClient       // by connection id; see also unknownOwner
 	deleted map[message.Destination]struct{} // see noteDeletedLocked
 	added   chan struct{}                    // holds a token after a client was added
@@ -36,8 +37,8 @@ type detachedClient struct {
 	parked map[message.Destination]*mailbox // not in the registry; see parkMirror
 }
 
-func (ds *detached) init() {
-	ds.clients, ds.added = map[string]*detachedClient{}, make(chan struct{}, 1)
+func (ds *detached) init(ms *master) {
+	ds.master, ds.clients, ds.added = ms, map[string]*detachedClient{}, make(chan struct{}, 1)
 }
 
 // holder returns the detached client for which the connection c stands, or nil.
@@ -56,26 +57,26 @@ func (ds *detached) of(c *localConn) *detachedClient {
 	return nil
 }
 
-// detachedClientLocked returns the detached client with a connection id, and restarts its grace
+// clientLocked returns the detached client with a connection id, and restarts its grace
 // period. It returns nil if another user has that id.
-func (ms *master) detachedClientLocked(id, user string, p *broker.Principal) *detachedClient {
-	c := ms.internalConn("")
+func (ds *detached) clientLocked(id, user string, p *broker.Principal) *detachedClient {
+	c := ds.master.internalConn("")
 	c.Info().ID, c.Info().User = id, user
 	c.Principal.Store(p)
-	d := ms.detached.of(c)
+	d := ds.of(c)
 	switch {
-	case d != nil || ms.detached.clients[id] != nil:
+	case d != nil || ds.clients[id] != nil:
 		c.Cancel()
 	default:
 		d = &detachedClient{conn: c, temps: map[message.Destination]struct{}{}, subs: map[string]*subscription{}, parked: map[message.Destination]*mailbox{}}
-		ms.detached.clients[id] = d
+		ds.clients[id] = d
 		select {
-		case ms.detached.added <- struct{}{}:
+		case ds.added <- struct{}{}:
 		default:
 		}
 	}
 	if d != nil {
-		d.until = time.Now().Add(ms.cfg.Limits.Reconnect)
+		d.until = time.Now().Add(ds.master.cfg.Limits.Reconnect)
 	}
 	return d
 }
@@ -142,7 +143,7 @@ func (s *subscription) detach() bool {
 	c, ms := s.conn, s.conn.master
 	ms.registry.mu.Lock()
 	defer ms.registry.mu.Unlock()
-	d := ms.detachedClientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+	d := ms.detached.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
 	if d == nil || d.subs[s.ID()] != nil {
 		return false
 	}
@@ -291,11 +292,11 @@ func (t *topic) replaceSubscriber(old, next *source) {
 	t.subscribers.Store(&changed)
 }
 
-// detachedMailboxes returns the mailboxes of the detached subscriptions, and the parked queues.
-func (ms *master) detachedMailboxes() (all []*mailbox) {
-	ms.registry.mu.RLock()
-	defer ms.registry.mu.RUnlock()
-	for _, d := range ms.detached.clients {
+// mailboxes returns the mailboxes of the detached subscriptions, and the parked queues.
+func (ds *detached) mailboxes() (all []*mailbox) {
+	ds.master.registry.mu.RLock()
+	defer ds.master.registry.mu.RUnlock()
+	for _, d := range ds.clients {
 		for _, s := range d.subs {
 			all = append(all, s.box)
 		}
@@ -304,20 +305,20 @@ func (ms *master) detachedMailboxes() (all []*mailbox) {
 	return all
 }
 
-// refreshDetached applies a change of the access configuration to the detached clients. Like a connection, a client
+// refresh applies a change of the access configuration to the detached clients. Like a connection, a client
 // loses its objects if it may no longer read a topic that it receives.
-func (ms *master) refreshDetached() {
-	ms.registry.mu.Lock()
-	for _, d := range ms.detached.clients {
-		d.conn.Principal.Store(ms.principalFor(d.conn.UserRecord()))
+func (ds *detached) refresh() {
+	ds.master.registry.mu.Lock()
+	for _, d := range ds.clients {
+		d.conn.Principal.Store(ds.master.deferred.principalFor(d.conn.UserRecord()))
 		for _, s := range d.subs {
 			if !d.conn.mayReadTopicsOf(s) {
 				d.until = time.Time{}
 			}
 		}
 	}
-	ms.registry.mu.Unlock()
-	ms.expireDetached(time.Now())
+	ds.master.registry.mu.Unlock()
+	ds.expire(time.Now())
 }
 
 // mayReadTopicsOf reports whether the user may read all topics that s has joined. The registry's lock is held.
@@ -325,33 +326,34 @@ func (c *localConn) mayReadTopicsOf(s *subscription) bool {
 	return !slices.ContainsFunc(s.topics, func(t *topic) bool { return c.mayRead(t.dest, false) != nil })
 }
 
-// detachedLoop deletes the detached objects that exceed their limits. It is idle while there are
+// run deletes the detached objects that exceed their limits. It is idle while there are
 // none.
-func (ms *master) detachedLoop() {
+func (ds *detached) run() {
 	for {
 		select {
-		case <-ms.detached.added:
-		case <-ms.ctx.Done():
+		case <-ds.added:
+		case <-ds.master.ctx.Done():
 			return
 		}
-		for ms.expireDetached(time.Now()) {
-			if timing.Sleep(ms.ctx, detachedCheck) != nil {
+		for ds.expire(time.Now()) {
+			if timing.Sleep(ds.master.ctx, detachedCheck) != nil {
 				return
 			}
 		}
 	}
 }
 
-// expireDetached deletes the objects of the clients whose grace period has ended, and reports whether detached clients
+// expire deletes the objects of the clients whose grace period has ended, and reports whether detached clients
 // remain. Until then, flow control bounds their backlog. If the spill overruns nevertheless (see abortAtOverrun), it also
 // deletes the largest backlogs down to twice Limits.Handover, unless a handover has begun.
-func (ms *master) expireDetached(now time.Time) (more bool) {
+func (ds *detached) expire(now time.Time) (more bool) {
+	ms := ds.master
 	reg, overrun := &ms.registry, ms.usage.spillOverrun() != nil
 	reg.mu.Lock()
 	var ended []*detachedClient
 	var total int64
 	sizes := map[*detachedClient]int64{}
-	for _, d := range ms.detached.clients {
+	for _, d := range ds.clients {
 		if ms.handover.sealed.Load() {
 			break // the objects are being exported
 		}
@@ -375,13 +377,13 @@ func (ms *master) expireDetached(now time.Time) (more bool) {
 	}
 	temps := map[message.Destination]any{}
 	for _, d := range ended {
-		delete(ms.detached.clients, d.conn.Info().ID)
+		delete(ds.clients, d.conn.Info().ID)
 		for dest := range d.temps {
 			temps[dest] = reg.temps[dest]
 			delete(reg.temps, dest)
 		}
 	}
-	more = len(ms.detached.clients) > 0
+	more = len(ds.clients) > 0
 	reg.mu.Unlock()
 	for _, d := range ended {
 		for _, s := range d.subs {

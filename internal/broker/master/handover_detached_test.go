@@ -44,7 +44,7 @@ func TestOwnerDeletesDetachedTemporaryDestination(t *testing.T) {
 func TestDrainDetachesOnlyForClientsThatResume(t *testing.T) {
 	r := newRig(t, nil)
 	a, service := &client{t: t, closed: make(chan error, 1)}, r.connect("")
-	c, err := r.b.current().connect(broker.ConnInfo{Node: "edge"}, nil, a)
+	c, err := r.b.current().conns.connect(broker.ConnInfo{Node: "edge"}, nil, a)
 	if a.c = c; err != nil {
 		t.Fatal(err)
 	}

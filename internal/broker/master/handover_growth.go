@@ -18,18 +18,19 @@ type handoverGrowth struct {
 
 // expectGrowth starts the count. The growth may take half of the space between the backlog and size.
 // The other half is for the asynchronous sends that clients have already written.
-func (ms *master) expectGrowth(size int64) {
-	limit, pending := ms.handoverLimit(), ms.cfg.Limits.InFlight+ms.cfg.Limits.Transaction
+func (h *handoverProgress) expectGrowth(size int64) {
+	ms := h.master
+	limit, pending := h.limit(), ms.cfg.Limits.InFlight+ms.cfg.Limits.Transaction
 	if ms.cfg.Room != nil {
 		pending = min(pending, ms.cfg.Room().Store)
 	}
-	ms.handover.growth.left.Store(max(min(limit, size)-ms.volatileBytes(), 0) / 2)
-	ms.handover.growth.exportLimit.Store(limit + pending)
+	h.growth.left.Store(max(min(limit, size)-h.volatileBytes(), 0) / 2)
+	h.growth.exportLimit.Store(limit + pending)
 }
 
 // volatileBytes returns the size of the messages that Broker.VolatileMessages counts.
-func (ms *master) volatileBytes() (size int64) {
-	for _, box := range ms.volatileMailboxes() {
+func (h *handoverProgress) volatileBytes() (size int64) {
+	for _, box := range h.volatileMailboxes() {
 		size += box.stats.volatileBytes.Load()
 	}
 	return size
@@ -62,12 +63,12 @@ func (c *localConn) holdRelayedSends(sends []outgoing) error {
 
 // checkGrowth refuses the commit of a prepared branch if the handover could not pass on its messages. The branch stays
 // prepared, and the next master commits it.
-func (ms *master) checkGrowth(op string, sends []outgoing) error {
-	g := &ms.handover.growth
+func (h *handoverProgress) checkGrowth(op string, sends []outgoing) error {
+	g := &h.growth
 	if g.exportLimit.Load() == 0 {
 		return nil
 	}
-	if size := volatileSize(sends); size > 0 && g.committed.Add(size)+ms.volatileBytes() > g.exportLimit.Load() {
+	if size := volatileSize(sends); size > 0 && g.committed.Add(size)+h.volatileBytes() > g.exportLimit.Load() {
 		g.committed.Add(-size)
 		return broker.Errorf(broker.KindResourceLimit, op, "leadership is being transferred, and the messages would exceed handoverLimit: try again")
 	}

@@ -50,19 +50,20 @@ type boxSnapshot struct {
 	bytes            int64 // in the window and in the spill
 }
 
-// exportState writes the volatile state to the log. It writes nothing if there is no such state.
-func (ms *master) exportState(ctx context.Context, wills []*handover.Will) (HandoverReport, error) {
+// export writes the volatile state to the log. It writes nothing if there is no such state.
+func (h *handoverProgress) export(ctx context.Context, wills []*handover.Will) (HandoverReport, error) {
+	ms := h.master
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ms.ctx, cancel)()
 	// The shards propose their pending moves, the log completes the requests in flight, and the
 	// shards handle the resulting events.
-	for _, step := range []func(context.Context) error{ms.syncShards, ms.fence, ms.syncLog, ms.syncShards} {
+	for _, step := range []func(context.Context) error{ms.syncShards, h.fence, ms.syncLog, ms.syncShards} {
 		if err := step(ctx); err != nil {
 			return HandoverReport{}, err
 		}
 	}
-	x := &export{master: ms, limit: max(ms.handoverLimit(), ms.handover.growth.exportLimit.Load(), ms.handover.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
+	x := &export{master: ms, limit: max(h.limit(), h.growth.exportLimit.Load(), h.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
 	x.record.TermIndex, x.record.Wills = uint64(ms.cfg.Store.TermIndex()), wills
 	x.addClients()
 	boxes, err := x.snapshot(ctx)
@@ -86,12 +87,13 @@ func (ms *master) exportState(ctx context.Context, wills []*handover.Will) (Hand
 	if len(x.record.Queues)+len(x.record.Clients)+len(wills)+len(keys) == 0 {
 		return x.report, nil
 	}
-	return x.report, ms.storeHandover(ctx, x.record.Encode(int(x.report.Bytes)), keys...)
+	return x.report, h.write(ctx, x.record.Encode(int(x.report.Bytes)), keys...)
 }
 
-// handoverLimit returns the bytes of messages that can be passed on. On nearly full disks, the record
+// limit returns the bytes of messages that can be passed on. On nearly full disks, the record
 // takes only a small part of the space that is reserved for the log.
-func (ms *master) handoverLimit() int64 {
+func (h *handoverProgress) limit() int64 {
+	ms := h.master
 	const always = 1 << 20
 	if ms.cfg.Room == nil {
 		return ms.cfg.Limits.Handover
@@ -103,7 +105,7 @@ func (ms *master) handoverLimit() int64 {
 // resume them.
 func (x *export) addClients() {
 	subs := map[*localConn][]*subscription{}
-	for _, c := range x.master.connections() {
+	for _, c := range x.master.conns.list() {
 		if c.resumable() {
 			subs[c] = slices.DeleteFunc(c.subscriptions(), func(s *subscription) bool { return !s.resumable() })
 		}
@@ -315,14 +317,14 @@ func (snap *boxSnapshot) readOffloaded(ctx context.Context, list []queue.Carried
 // A keyPart has exported keys for duplicate detection.
 type keyPart struct{ forwarded, client string }
 
-// storeHandover writes an encoded record to the log. The keys follow in the headers of empty parts.
-func (ms *master) storeHandover(ctx context.Context, record []byte, keys ...keyPart) error {
+// write writes an encoded record to the log. The keys follow in the headers of empty parts.
+func (h *handoverProgress) write(ctx context.Context, record []byte, keys ...keyPart) error {
 	var create store.Batch
 	sub := handoverSubscription
 	create.CreateQueue(store.KindSubscription, subscriptionName(subscriber{sub.Client, sub.Name}), &sub)
 	var out store.Outcome
 	created := make(pendingStep, 1)
-	ms.cfg.Store.Propose(&create, func(res store.Result, err error) { // passes the fence
+	h.master.cfg.Store.Propose(&create, func(res store.Result, err error) { // passes the fence
 		if err == nil {
 			out = res.Ops[0]
 		}
@@ -343,13 +345,13 @@ func (ms *master) storeHandover(ctx context.Context, record []byte, keys ...keyP
 		}
 		b := new(store.Batch)
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: header, Body: part})
-		inFlight = append(inFlight, ms.proposeBatch(b))
+		inFlight = append(inFlight, h.master.proposeBatch(b))
 	}
 	for _, part := range keys {
 		m.CorrelationID, m.Type = part.forwarded, part.client
 		b := new(store.Batch)
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: m.AppendHeader(nil)})
-		inFlight = append(inFlight, ms.proposeBatch(b))
+		inFlight = append(inFlight, h.master.proposeBatch(b))
 	}
 	for _, p := range inFlight {
 		if err := p.wait(ctx); err != nil {
@@ -362,13 +364,14 @@ func (ms *master) storeHandover(ctx context.Context, record []byte, keys ...keyP
 // importState imports the volatile state that the previous master has handed over, if any. The
 // record is deleted from the log first, so that no later master can import it again. A record that
 // cannot be used is logged and dropped. An error means that the deletion has failed.
-func (ms *master) importState() error {
+func (h *handoverProgress) importState() error {
+	ms := h.master
 	queues := ms.cfg.Store.Queues()
 	i := slices.IndexFunc(queues, func(q store.QueueInfo) bool { return isHandoverQueue(&q) })
 	if i < 0 {
 		return nil
 	}
-	record, unusable := ms.readHandover(&queues[i])
+	record, unusable := h.read(&queues[i])
 	var b store.Batch
 	b.DeleteQueue(queues[i].ID)
 	if err := ms.proposeBatch(&b).wait(ms.ctx); err != nil {
@@ -403,9 +406,9 @@ func (ms *master) restoreWithNotes(op string, restore func() error) error {
 	return err
 }
 
-// readHandover reads the record. No master has served since it was written, because each one deletes it first.
-func (ms *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
-	st := ms.cfg.Store
+// read reads the record. No master has served since it was written, because each one deletes it first.
+func (h *handoverProgress) read(q *store.QueueInfo) (*handover.Record, error) {
+	st := h.master.cfg.Store
 	encoded := make([]byte, 0, q.Bytes)
 	for part, err := range walkQueue(st, q.ID).all(1000, 1<<20) {
 		if err != nil {
@@ -419,8 +422,8 @@ func (ms *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 		if err != nil {
 			return nil, err
 		}
-		ms.duplicates.forwarded.restore(m.CorrelationID)
-		ms.duplicates.clients.restore(m.Type)
+		h.master.duplicates.forwarded.restore(m.CorrelationID)
+		h.master.duplicates.clients.restore(m.Type)
 		encoded = append(encoded, body...)
 	}
 	return handover.Decode(encoded)
@@ -459,7 +462,7 @@ func (im *importer) clients(all []*handover.Client) {
 			case d == nil:
 				im.discard(s.Messages)
 			case c.UserRecord == "" && hasWildcard(s.Destination.Name): // the client's return proves only the permission for the pattern
-				claimed := im.master.onBehalfOf(byClaim + c.User)
+				claimed := im.master.deferred.onBehalfOf(byClaim + c.User)
 				im.subscription(d, s, claimed)
 				claimed.Close()
 			default:
@@ -472,12 +475,12 @@ func (im *importer) clients(all []*handover.Client) {
 // client restores a client with its temporary destinations. It returns nil if two users had the same connection id.
 func (im *importer) client(c *handover.Client) *detachedClient {
 	ms := im.master
-	p := ms.principalFor(c.UserRecord)
+	p := ms.deferred.principalFor(c.UserRecord)
 	if p != nil {
 		p.AnyTopic = true
 	}
 	ms.registry.mu.Lock()
-	d := ms.detachedClientLocked(c.ID, c.User, p)
+	d := ms.detached.clientLocked(c.ID, c.User, p)
 	ms.registry.mu.Unlock()
 	if d == nil {
 		for _, t := range c.Temps {

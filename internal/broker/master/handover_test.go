@@ -27,7 +27,7 @@ func (r *rig) export() HandoverReport {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	r.b.BeginHandover(ended, HandoverOptions{})
-	for _, c := range r.b.current().connections() {
+	for _, c := range r.b.current().conns.list() {
 		c.ExpectReconnect()
 		c.Close()
 	}
@@ -192,7 +192,7 @@ func TestHandoverOfTemporaryQueuesAndSubscriptions(t *testing.T) {
 	b.expect("w3")
 	b.nothing(r)
 	b.c.Close()
-	if r.b.current().expireDetached(time.Now()) || len(r.b.current().registry.allTemps()) > 0 {
+	if r.b.current().detached.expire(time.Now()) || len(r.b.current().registry.allTemps()) > 0 {
 		t.Error("detached objects remain")
 	}
 }
@@ -238,7 +238,7 @@ func TestDetachedObjectsExpire(t *testing.T) {
 		service.sendVolatile(to, "x")
 	}
 	r.quiet()
-	r.b.current().expireDetached(time.Now().Add(2 * time.Hour))
+	r.b.current().detached.expire(time.Now().Add(2 * time.Hour))
 	r.quiet()
 	if n := r.b.Totals().Count(ledger.NotResumed); n != 3 {
 		t.Errorf("%d messages left as not_resumed, want 3", n)

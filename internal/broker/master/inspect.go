@@ -16,7 +16,7 @@ func (b *Broker) CheckEmpty() error {
 			return fmt.Errorf("the relay of %s has %d connections and %d active requests", rl.node, conns, active)
 		}
 	}
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		if c.relayed() {
 			return fmt.Errorf("the master has the connection %s", c.ID())
 		}

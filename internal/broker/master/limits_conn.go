@@ -268,7 +268,7 @@ func (ms *master) deadLetterCreator(letter *message.Message) creator {
 		return creator{}
 	}
 	ms.countCreators()
-	box, t := ms.find(letter.Original)
+	box, t := ms.registry.find(letter.Original)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	switch {

@@ -9,8 +9,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
-	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -55,6 +53,8 @@ type master struct {
 	totals      ledger.Counters // sum over all destinations
 	trace       tracer
 	exitLog     *ledger.Log
+	conns       connTable
+	deferred    deferredWork
 	handover    handoverProgress
 	detached    detached
 	wills       wills
@@ -63,21 +63,8 @@ type master struct {
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
 	duplicates  duplicates
-	accepted    atomic.Uint64 // number of accepted connections
-	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
-	demoted     atomic.Bool   // PrepareStop was called, so nothing may wait for unreadable notes
-
-	conns struct {
-		sync.Mutex
-		closed      bool
-		all         map[*localConn]struct{}
-		clients     map[clientKey]*localConn
-		ids         map[string]*localConn // by ConnInfo.ID
-		salvaged    map[string]*localConn // see precede
-		last        lastLogins
-		closedStats map[string]ProtocolStats
-		connected   map[string]bool // see RecentClients; nil until its first call
-	}
+	stopping    atomic.Bool // clients are being disconnected so that the next master can serve them
+	demoted     atomic.Bool // PrepareStop was called, so nothing may wait for unreadable notes
 }
 
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
@@ -98,8 +85,8 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		ms.cancel()
 		return nil, err
 	}
-	ms.conns.all, ms.conns.clients, ms.conns.ids = map[*localConn]struct{}{}, map[clientKey]*localConn{}, map[string]*localConn{}
-	ms.conns.closedStats = map[string]ProtocolStats{}
+	ms.conns.init(ms)
+	ms.deferred.master, ms.handover.master, ms.relays.master = ms, ms, ms
 	ms.router.master, ms.duplicates.master, ms.identities.master, ms.openTxs.master = ms, ms, ms, ms
 	ms.branches.init(ms)
 	ms.admission.limit = cfg.Limits.InFlight
@@ -115,7 +102,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	assignPools(ms.shards)
 	ms.retained.init(ms)
-	ms.detached.init()
+	ms.detached.init(ms)
 	ms.wills.init(ms)
 	ms.edgeGate.init(cfg.Gated)
 	ms.registry.load(ms)
@@ -128,12 +115,12 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.wg.Go(ms.advisor.run)
 	ms.wg.Go(ms.retained.load)
 	ms.wg.Go(ms.registry.stored.restore)
-	if err := ms.importState(); err != nil {
+	if err := ms.handover.importState(); err != nil {
 		ms.stop(err)
 		return nil, err
 	}
 	ms.advisor.enqueue(Event{Kind: masterStarted})
-	ms.wg.Go(ms.detachedLoop)
+	ms.wg.Go(ms.detached.run)
 	ms.wg.Go(ms.gcLoop)
 	ms.wg.Go(ms.durables.sharedCleanupLoop)
 	ms.wg.Go(ms.finishJobRestore)
@@ -164,14 +151,7 @@ func (ms *master) abort(err error) {
 	ms.stopping.Store(true)
 	ms.wills.stop()
 	ms.relays.close()
-	ms.conns.Lock()
-	ms.conns.closed = true
-	all := make([]*localConn, 0, len(ms.conns.all))
-	for c := range ms.conns.all {
-		all = append(all, c)
-	}
-	ms.conns.Unlock()
-	for _, c := range all {
+	for _, c := range ms.conns.close() {
 		c.Fail(err)
 	}
 	ms.cancel()
@@ -186,170 +166,6 @@ func (ms *master) stop(err error) {
 	if ms.cfg.Spill != nil {
 		if err := ms.cfg.Spill.Clear(); err != nil { // the spilled messages are lost with the term
 			ms.cfg.Logger.Warn("Cannot delete spilled messages", "err", err)
-		}
-	}
-}
-
-func (ms *master) connect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (*localConn, error) {
-	if p != nil && p.Guard.Pending() { // a denial would be final, and MQTT 3 confirms a denied message
-		return nil, &broker.Error{Kind: broker.KindNotMaster, Op: "connect", Err: errPermissionsPending}
-	}
-	if info.ID == "" {
-		info.ID = ms.name("ID:")
-	}
-	c := ms.newConn(info, out)
-	c.id = ms.ids.Add(1)
-	c.Principal.Store(p)
-	if info.Via != "" {
-		c.bridgeUser = c.UserRecord()
-	}
-	if info.Via != "" && info.Cluster != "" {
-		c.clusterMark = "_@" + message.BrokerMark(info.Cluster, message.LastBroker(info.Via))
-	}
-	c.room = queue.NewByteBudget(broker.MaxUnwritten, c.reopened)
-	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
-	if err := c.mayUseClientID(); err != nil {
-		c.Cancel()
-		return nil, err
-	}
-	if err := c.awaitPredecessor(); err != nil {
-		c.Cancel()
-		return nil, err
-	}
-	c.drainPrevious()
-	for {
-		old, err := ms.admit(c)
-		if err != nil {
-			c.Cancel()
-			return nil, err
-		}
-		if old == nil {
-			ms.accepted.Add(1)
-			return c, nil
-		}
-		if old.edgeFrozen() { // the last requests of old, such as RevokeWill, reach only the next master
-			c.Cancel()
-			return nil, broker.NotServing()
-		}
-		if rc, ok := old.Outlet.(*relayConn); ok { // a resume of old could undo the changes of c
-			if rc.logReplaced(); rc.rl.mayHaveGivenUp() && c.sameClient(old) {
-				old.ExpectReconnect()
-			}
-		}
-		old.Fail(broker.Errorf(broker.KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
-		old.Close()
-		<-old.done // another goroutine may be closing it
-	}
-}
-
-// admit registers a connection, or returns an existing connection that must be closed first.
-func (ms *master) admit(c *localConn) (replaces *localConn, err error) {
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	if ms.conns.closed || ms.handover.begun.Load() && !c.relayed() {
-		return nil, &broker.Error{Kind: broker.KindNotMaster, Op: "connect", Detail: "the broker is stopping"}
-	}
-	info := c.Info()
-	if o := ms.conns.salvaged[info.ID]; o != nil && c.mayReplace(o) { // its blocked sends have outlasted awaitPredecessor
-		return o, nil
-	}
-	if o := ms.conns.salvaged[info.ClientID]; o != nil && info.Steal && c.mayReplace(o) {
-		return o, nil
-	}
-	if o := ms.conns.ids[info.ID]; o != nil {
-		if o.Info().User == info.User && o.localClient() == info.ClientID && c.mayReplace(o) {
-			return o, nil
-		}
-		return nil, broker.Errorf(broker.KindInvalidClientID, "connect", "broker %s: connection id %s is in use by another user or client, from %s", ms.cfg.Name, info.ID, o.Info().Remote)
-	}
-	if id := info.ClientID; id != "" {
-		if o := ms.conns.clients[c.clientKey()]; o != nil {
-			if info.Steal && c.mayReplace(o) {
-				return o, nil
-			}
-			return nil, broker.ActiveMQError(broker.KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", ms.cfg.Name, id, o.Info().Remote)
-		}
-	}
-	if err := c.checkNamesakesLocked(); err != nil {
-		return nil, err
-	}
-	if err := c.chargeConnection(); err != nil {
-		return nil, err
-	}
-	if id := info.ClientID; id != "" {
-		ms.conns.clients[c.clientKey()] = c
-		if ms.conns.connected != nil && !info.Trusted && !info.AsOwner && c.bridgeUser == "" {
-			ms.conns.connected[id] = true
-		}
-	}
-	ms.conns.ids[info.ID] = c
-	ms.conns.last.add(c)
-	ms.conns.all[c] = struct{}{}
-	return nil, nil
-}
-
-// checkNamesakesLocked refuses a bridge whose broker has the name of another neighbour. A route through this broker would take
-// the two for one, and skip the messages between them. Any user can claim a name, so that of another user causes only a warning.
-func (c *localConn) checkNamesakesLocked() error {
-	if c.Info().Cluster == "" {
-		return nil
-	}
-	for o := range c.master.conns.all {
-		if o.Info().Via != c.Info().Via || o.Info().Cluster == "" || o.Info().Cluster == c.Info().Cluster || !o.Info().Relays && !c.Info().Relays {
-			continue
-		}
-		name := message.LastBroker(c.Info().Via)
-		if c.mayReplace(o) {
-			return broker.Errorf(broker.KindInUse, "connect", "another neighbour of the broker %s has the brokerName %q too, so neither would get the other's messages: give each broker its own name", c.master.cfg.Name, name)
-		}
-		if c.master.host.ShouldLog("namesakes") {
-			c.master.cfg.Logger.Warn("Two bridged brokers have one brokerName, so neither gets the other's messages: give each broker its own name",
-				"broker", broker.Clip(name), "remote", c.Info().Remote, "other", o.Info().Remote)
-		}
-	}
-	return nil
-}
-
-// HasClient reports whether a client with the given client id is connected.
-func (b *Broker) HasClient(id string) bool {
-	ms := b.current()
-	if ms == nil {
-		return false
-	}
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	return ms.conns.clients[clientKey{id: id}] != nil
-}
-
-// RecentClients returns the ids of the clients that have connected since the last call, even if they have
-// disconnected again. The first call returns none.
-func (b *Broker) RecentClients() map[string]bool {
-	ms := b.current()
-	if ms == nil {
-		return nil
-	}
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	connected := ms.conns.connected
-	ms.conns.connected = map[string]bool{}
-	return connected
-}
-
-func (ms *master) disconnect(c *localConn) {
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	ms.retainStatsLocked(c)
-	ms.registry.resources.release(&c.charge)
-	delete(ms.conns.all, c)
-	if ms.conns.clients[c.clientKey()] == c {
-		delete(ms.conns.clients, c.clientKey())
-	}
-	if ms.conns.ids[c.Info().ID] == c {
-		delete(ms.conns.ids, c.Info().ID)
-	}
-	for _, id := range []string{c.formerID, c.formerClient} {
-		if ms.conns.salvaged[id] == c {
-			delete(ms.conns.salvaged, id)
 		}
 	}
 }

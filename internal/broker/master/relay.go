@@ -46,6 +46,7 @@ type relay struct {
 
 // relays is the set of a master's relay streams.
 type relays struct {
+	master *master
 	rank   atomic.Uint64 // the last relaywire.SavedSub.Rank
 	ending atomic.Bool   // the term is ending, so the edges keep their connections for the next master
 
@@ -447,7 +448,7 @@ func (x *exposure) logged() {
 }
 
 // exposeRecipients waits until the log has the exposure of the recipients of a routed persistent message.
-func (ms *master) exposeRecipients(ctx context.Context, op string, s *outgoing) error {
+func (rs *relays) exposeRecipients(ctx context.Context, op string, s *outgoing) error {
 	var x exposure
 	for _, box := range s.boxes[s.stored:] {
 		if o := box.owner; o != nil {
@@ -461,7 +462,7 @@ func (ms *master) exposeRecipients(ctx context.Context, op string, s *outgoing) 
 	if len(x.conns) > 0 {
 		var b store.Batch
 		x.log(&b)
-		if _, err := ms.proposeAndWait(ctx, op, &b, nil); err != nil {
+		if _, err := rs.master.proposeAndWait(ctx, op, &b, nil); err != nil {
 			return err
 		}
 	}
@@ -519,7 +520,7 @@ func (b *Broker) freezeEdges(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/4) // the export needs the rest
 	}
-	for rc := range ms.fragileConns() {
+	for rc := range ms.handover.fragileConns() {
 		replies[rc.rl] = patience
 	}
 	for _, rl := range all {
@@ -536,11 +537,11 @@ func (c *localConn) edgeFrozen() bool {
 
 // awaitLogged waits for two round trips through the log, so that a slow disk or a distant majority
 // does not make a running request look blocked.
-func (ms *master) awaitLogged(ctx context.Context) {
+func (rs *relays) awaitLogged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, freezeLogWait)
 	defer cancel()
-	if ms.syncLog(ctx) == nil {
-		_ = ms.syncLog(ctx) // the export reports a failure of the log
+	if rs.master.syncLog(ctx) == nil {
+		_ = rs.master.syncLog(ctx) // the export reports a failure of the log
 	}
 }
 
@@ -557,11 +558,11 @@ func (rl *relay) freeze(ctx context.Context, reply time.Duration) {
 		select {
 		case <-poll.C:
 		case <-grace:
-			rl.master.awaitLogged(ctx)
+			rl.master.relays.awaitLogged(ctx)
 			for _, rc := range conns {
 				rc.cancelBlocked()
 			}
-			for _, c := range rl.master.connections() { // the prepare of an XA branch waits on the connection that began the branch
+			for _, c := range rl.master.conns.list() { // the prepare of an XA branch waits on the connection that began the branch
 				if c.relayed() && c.admitting.Load() > 0 {
 					c.Cancel()
 				}

@@ -185,7 +185,7 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	if rc.login = l; isNew {
 		info.Gone = rc.rl.ctx.Done()
 	}
-	c, err := ms.connect(info, p, rc)
+	c, err := ms.conns.connect(info, p, rc)
 	if err != nil {
 		return err
 	}

@@ -128,7 +128,7 @@ func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *
 		s.order()
 	}
 	if s.msg.Persistent && s.hasUnstoredTargets() && !ReviewOf(ctx).DryRun {
-		if err := r.master.exposeRecipients(ctx, op, s); err != nil {
+		if err := r.master.relays.exposeRecipients(ctx, op, s); err != nil {
 			return err
 		}
 	}

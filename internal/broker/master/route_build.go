@@ -66,7 +66,7 @@ func (b *routeBuilder) postpones(l leg) bool {
 	if l.box != nil || l.to.Kind.IsTemp() || b.needed == nil || b.needed(l) {
 		return false
 	}
-	if box, t := b.master.find(l.to); box != nil || t != nil {
+	if box, t := b.master.registry.find(l.to); box != nil || t != nil {
 		return false
 	}
 	b.rt.postponed = append(b.rt.postponed, l)

@@ -29,7 +29,7 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []br
 			durables = append(durables, *box.durable)
 		}
 	}
-	for _, other := range c.master.connections() {
+	for _, other := range c.master.conns.list() {
 		for _, s := range other.subscriptions() {
 			if spec := s.spec; spec.Destination.Kind == message.Topic && !spec.IsDurable() && !isPlaceholder(&spec) && !broker.IsAdvisory(spec.Destination) && c.mayWatch(spec.Destination) {
 				spec.ID, spec.Value = s.ID(), nil
@@ -316,7 +316,7 @@ func (a *advisor) virtualConsumersOf(rules *ruleSet) []Event {
 // allVirtualConsumers is virtualConsumersOf, whether or not the broker announces them.
 func (a *advisor) allVirtualConsumers(rules *ruleSet) (events []Event) {
 	connected := map[string]bool{}
-	for _, c := range a.master.connections() {
+	for _, c := range a.master.conns.list() {
 		for _, s := range c.subscriptions() {
 			for _, e := range s.virtualDemand(rules, c.Principal.Load(), s.consumerCount()) {
 				events, connected[e.virtual.id] = append(events, e), true
@@ -344,7 +344,7 @@ func (a *virtualAudit) check() {
 	differs := func(s *subscription) bool {
 		return s.advised.has("Consumer") && s.advised.has(virtualSubject) != rules.Virtual.ConsumerDemand
 	}
-	all := a.master.connections()
+	all := a.master.conns.list()
 	i := slices.IndexFunc(all, func(c *localConn) bool { return c.Info().Via != "" && slices.ContainsFunc(c.subscriptions(), differs) })
 	if i < 0 || a.warned {
 		return

@@ -217,7 +217,7 @@ func (s *subscription) createWildcardQueue(d message.Destination) error {
 
 // createDeniedQueues repeats createWildcardQueue after a change of the permissions.
 func (ms *master) createDeniedQueues() {
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		for _, s := range c.subscriptions() {
 			if !s.deniedQueue.Load() {
 				continue

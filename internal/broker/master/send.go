@@ -166,7 +166,7 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	if err := checkRetainable(m); err != nil && s.only == nil {
 		return false, err
 	}
-	if m = c.stripForgedAdvisory(c.stripForgedOrigin(c.master.stripForeignAdvisory(m))); c.master.cfg.UserIDs {
+	if m = c.stripForgedAdvisory(c.stripForgedOrigin(c.master.advisor.stripForeign(m))); c.master.cfg.UserIDs {
 		m = c.withUserID(m)
 	}
 	if c.master.host.ManagesJobs(m.Destination) {

@@ -116,7 +116,7 @@ func (ss *sessions) checkClientFinds(op string, d message.Destination) error {
 	if d.Kind != message.Queue || !session.IsQueue(d.Name) {
 		return nil
 	}
-	if box, _ := ss.master.find(d); box == nil && ss.connected(session.ClientOf(d.Name)) {
+	if box, _ := ss.master.registry.find(d); box == nil && ss.connected(session.ClientOf(d.Name)) {
 		return broker.Errorf(broker.KindInUse, op, "client %q is connected without the queue %s, and would not find it: disconnect the client first", session.ClientOf(d.Name), d.Name)
 	}
 	return nil
@@ -129,7 +129,7 @@ func (ss *sessions) originalQueue(ctx context.Context, op string, d message.Dest
 		if err := ss.checkSecondQueue(op, d, review.forceHint("creates it all the same: then move its messages to the other queue, and delete it")); err != nil {
 			return nil, err
 		}
-		if box, _ := ss.master.find(d); (box == nil || box.stats.consumers.Load() == 0) && ss.ends(session.ClientOf(d.Name)) {
+		if box, _ := ss.master.registry.find(d); (box == nil || box.stats.consumers.Load() == 0) && ss.ends(session.ClientOf(d.Name)) {
 			return nil, broker.Errorf(broker.KindInUse, op, "the MQTT session of %s is not persistent, or has expired: start its client first", d.Name)
 		}
 		if err := ss.checkClientFinds(op, d); err != nil {

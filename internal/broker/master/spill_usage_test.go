@@ -54,7 +54,7 @@ func TestMessageIsInFlightUntilItsRoundEnds(t *testing.T) {
 	a, q := r.connect("a"), queueNamed("q")
 	a.send(numbered(q, 0), nil)
 	m := r.b.current()
-	box, _ := m.find(q)
+	box, _ := m.registry.find(q)
 	held, resume, counted := make(chan struct{}), make(chan struct{}), make(chan int64, 1)
 	box.shard.inbox.post(event{kind: evFunc, call: func() { close(held); <-resume }})
 	<-held

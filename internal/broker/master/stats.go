@@ -1,10 +1,8 @@
 package master
 
 import (
-	"cmp"
 	"context"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -146,7 +144,7 @@ func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 	if ms == nil {
 		return DestinationStats{}, false
 	}
-	q, t := ms.find(d)
+	q, t := ms.registry.find(d)
 	switch {
 	case q != nil:
 		n := 0
@@ -168,8 +166,7 @@ func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 }
 
 // find returns the existing queue or topic for d. Both results are nil if it does not exist.
-func (ms *master) find(d message.Destination) (q *mailbox, t *topic) {
-	reg := &ms.registry
+func (reg *registry) find(d message.Destination) (q *mailbox, t *topic) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	switch d.Kind {
@@ -186,9 +183,9 @@ func (ms *master) find(d message.Destination) (q *mailbox, t *topic) {
 
 // inFlight counts the unacknowledged deliveries of each destination. The key is the destination's
 // counters.
-func (ms *master) inFlight() map[*counters]int {
+func (t *connTable) inFlight() map[*counters]int {
 	all := map[*counters]int{}
-	for _, c := range ms.connections() {
+	for _, c := range t.list() {
 		for _, s := range c.subscriptions() {
 			s.countHeld(all)
 		}
@@ -302,7 +299,7 @@ func (b *mailbox) topicCounters(d message.Destination) *counters {
 	}
 	ms := b.shard.master
 	if now := ms.registry.generation.Load(); b.lastTopic == nil || b.lastTopic.dest != d || b.lastGeneration != now {
-		_, b.lastTopic = ms.find(d)
+		_, b.lastTopic = ms.registry.find(d)
 		b.lastGeneration = now
 	}
 	switch {
@@ -350,7 +347,7 @@ func (b *Broker) Connections() []ConnStats {
 	if ms == nil {
 		return nil
 	}
-	all := ms.connections()
+	all := ms.conns.list()
 	out := make([]ConnStats, len(all))
 	for i, c := range all {
 		out[i] = c.status()
@@ -377,18 +374,6 @@ func (b *Broker) ConnectionCount() int {
 	ms.conns.Lock()
 	defer ms.conns.Unlock()
 	return len(ms.conns.all)
-}
-
-// connections returns the open connections, the oldest first.
-func (ms *master) connections() []*localConn {
-	ms.conns.Lock()
-	all := make([]*localConn, 0, len(ms.conns.all))
-	for c := range ms.conns.all {
-		all = append(all, c)
-	}
-	ms.conns.Unlock()
-	slices.SortFunc(all, func(a, b *localConn) int { return cmp.Compare(a.id, b.id) })
-	return all
 }
 
 // producers returns the producers of a connection.
@@ -428,7 +413,7 @@ func (b *Broker) Usage() UsageStats {
 	}
 	l, st := &b.cfg.Limits, ms.cfg.Store.Usage()
 	return UsageStats{
-		Stored: st.Messages - min(st.Messages, ms.retained.records()), Jobs: st.Jobs, JobBytes: st.JobBytes, Accepted: ms.accepted.Load(),
+		Stored: st.Messages - min(st.Messages, ms.retained.records()), Jobs: st.Jobs, JobBytes: st.JobBytes, Accepted: ms.conns.accepted.Load(),
 		InFlight: ms.admission.inFlight(), InFlightLimit: l.InFlight,
 		Memory: ms.usage.memory.Load(), MemoryLimit: l.Memory,
 		Store: ms.usage.store.used.Load(), StoreLimit: ms.usage.storeLimit().max,

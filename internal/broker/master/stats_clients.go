@@ -33,7 +33,7 @@ func (b *Broker) Consumers() []ConsumerStats {
 		return nil
 	}
 	var all []ConsumerStats
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		subs := c.subscriptions()
 		slices.SortFunc(subs, func(a, b *subscription) int { return cmp.Compare(a.number, b.number) })
 		for _, s := range subs {
@@ -49,7 +49,7 @@ func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
 	if ms == nil {
 		return nil
 	}
-	q, t := ms.find(d)
+	q, t := ms.registry.find(d)
 	sources := t.listeners()
 	if q != nil {
 		sources = q.consumers()
@@ -99,7 +99,7 @@ func (b *Broker) Producers() []ProducerStats {
 		return nil
 	}
 	var all []ProducerStats
-	for _, c := range ms.connections() {
+	for _, c := range ms.conns.list() {
 		own := c.producers()
 		first := len(all)
 		for id, p := range own {
@@ -149,9 +149,7 @@ func (b *Broker) Connection(id string) (ConnStats, error) {
 	if ms == nil {
 		return ConnStats{}, ErrNoConnection
 	}
-	ms.conns.Lock()
-	c := ms.conns.ids[id]
-	ms.conns.Unlock()
+	c := ms.conns.byID(id)
 	if c == nil {
 		return ConnStats{}, ErrNoConnection
 	}
@@ -208,10 +206,10 @@ func (c *localConn) protocol() string {
 }
 
 // retainStatsLocked adds the counters of a closing connection to the totals of its protocol.
-func (ms *master) retainStatsLocked(c *localConn) {
-	if _, exists := ms.conns.all[c]; exists {
-		p := ms.conns.closedStats[c.protocol()]
+func (t *connTable) retainStatsLocked(c *localConn) {
+	if _, exists := t.all[c]; exists {
+		p := t.closedStats[c.protocol()]
 		p.add(&c.stats)
-		ms.conns.closedStats[c.protocol()] = p
+		t.closedStats[c.protocol()] = p
 	}
 }

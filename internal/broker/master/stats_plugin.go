@@ -153,7 +153,7 @@ func (ms *master) matchingDestinations(patterns []message.Destination) (all []De
 
 // replyForSubscriptions sends one reply for each consumer of a queue, and for each non-durable consumer of a topic.
 func (c *localConn) replyForSubscriptions(request *message.Message) error {
-	for _, conn := range c.master.connections() {
+	for _, conn := range c.master.conns.list() {
 		for _, sub := range conn.subscriptions() {
 			s := sub.stats()
 			if s.Spec.IsDurable() || s.Spec.Destination.Kind.IsTemp() || c.mayAll(access.Read, s.Spec.Destination) != nil {

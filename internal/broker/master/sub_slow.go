@@ -85,7 +85,7 @@ func (w *slowMonitor) run() {
 func (w *slowMonitor) check() {
 	now := w.master.cfg.Now()
 	alive := map[*subscription]*slowState{}
-	for _, c := range w.master.connections() {
+	for _, c := range w.master.conns.list() {
 		var slow []slowConsumer
 		for _, s := range c.subscriptions() {
 			p := s.slowPolicy()

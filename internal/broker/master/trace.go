@@ -91,7 +91,7 @@ func (t *tracer) place(d message.Destination, durable *store.Subscription) *trac
 
 // placeNamed returns the label of a destination that need not exist.
 func (t *tracer) placeNamed(d message.Destination) *trace.Label {
-	switch q, topic := t.master.find(d); {
+	switch q, topic := t.master.registry.find(d); {
 	case q != nil:
 		return q.tracePlace()
 	case topic != nil:

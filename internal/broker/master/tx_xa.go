@@ -628,11 +628,11 @@ func (bs *branches) endPrepared(op string, b *branch, v xaDecision, done func(er
 		sends, err = bs.recoverSends(op, b.xid, touches)
 	}
 	if err == nil {
-		err = ms.checkGrowth(op, sends)
+		err = ms.handover.checkGrowth(op, sends)
 	}
 	for i := 0; i < len(sends) && err == nil; i++ { // subscribers may have joined since the prepare
 		if s := &sends[i]; s.msg != nil && s.msg.Persistent {
-			err = ms.exposeRecipients(ms.ctx, op, s)
+			err = ms.relays.exposeRecipients(ms.ctx, op, s)
 		}
 	}
 	var late lateCopies

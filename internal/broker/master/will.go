@@ -372,7 +372,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 		if w.from == nil {
 			ms.sessions.restoreNoLocal(ctx, w.client)
 		}
-		err = ms.sendDeferred(ctx, record, w.client, m)
+		err = ms.deferred.send(ctx, record, w.client, m)
 		mayBeSent = broker.KindOf(err) == broker.KindUnknown
 	}
 	switch handedOver := errors.Is(context.Cause(ctx), errWillHandedOver); {
@@ -394,7 +394,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 // delay keeps the LDAP groups of its connection.
 func (ws *wills) awaitRecord(ctx context.Context, w *will) string {
 	for ms := ws.master; ms.cfg.Access != nil && (w.Delay > 0 || ms.cfg.Access().Pending()); {
-		if record, err := ms.currentRecord(ctx, w.record); err == nil {
+		if record, err := ms.deferred.currentRecord(ctx, w.record); err == nil {
 			return record
 		} else if timing.Sleep(ctx, loadRetry) != nil {
 			break
@@ -466,7 +466,7 @@ func (ws *wills) takeOver(all []*handover.Will) {
 	localTime := func(t int64) time.Time { return now.Add(time.Duration(max(t-wallNow, 0)) * time.Millisecond) }
 	for _, c := range all {
 		record := cmp.Or(c.UserRecord, byClaim) // a stored handover can lack the claim
-		w := ws.add(c.Client, nil, ws.master.principalFor(record), broker.Will{c.Message, c.Delay})
+		w := ws.add(c.Client, nil, ws.master.deferred.principalFor(record), broker.Will{c.Message, c.Delay})
 		w.record, w.due, w.graceEnd = record, localTime(c.Due), localTime(c.GraceEnd)
 		if c.GraceEnd != 0 {
 			w.graceEnd = now.Add(max(w.graceEnd.Sub(now), 2*relaywire.GateTimeout)) // the edges must have time to resume

@@ -1,0 +1,255 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// A connTable has the open connections of the clients. Internal connections are not in it.
+type connTable struct {
+	master   *master
+	accepted atomic.Uint64 // number of accepted connections
+
+	sync.Mutex
+	closed      bool
+	all         map[*localConn]struct{}
+	clients     map[clientKey]*localConn
+	ids         map[string]*localConn // by ConnInfo.ID
+	salvaged    map[string]*localConn // see precede
+	last        lastLogins
+	closedStats map[string]ProtocolStats
+	connected   map[string]bool // see RecentClients; nil until its first call
+}
+
+func (t *connTable) init(ms *master) {
+	t.master, t.all, t.closedStats = ms, map[*localConn]struct{}{}, map[string]ProtocolStats{}
+	t.clients, t.ids = map[clientKey]*localConn{}, map[string]*localConn{}
+}
+
+// close refuses all further connections, and returns the open ones.
+func (t *connTable) close() []*localConn {
+	t.Lock()
+	defer t.Unlock()
+	t.closed = true
+	return slices.Collect(maps.Keys(t.all))
+}
+
+// byID returns the connection with a ConnInfo.ID, or nil.
+func (t *connTable) byID(id string) *localConn {
+	t.Lock()
+	defer t.Unlock()
+	return t.ids[id]
+}
+
+// byClient returns the connection that holds a client id, or nil.
+func (t *connTable) byClient(key clientKey) *localConn {
+	t.Lock()
+	defer t.Unlock()
+	return t.clients[key]
+}
+
+// list returns the open connections, the oldest first.
+func (t *connTable) list() []*localConn {
+	t.Lock()
+	all := make([]*localConn, 0, len(t.all))
+	for c := range t.all {
+		all = append(all, c)
+	}
+	t.Unlock()
+	slices.SortFunc(all, func(a, b *localConn) int { return cmp.Compare(a.id, b.id) })
+	return all
+}
+
+// connectDirect opens the connection of an authenticated client of the master's own ports.
+func (t *connTable) connectDirect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.Conn, err error) {
+	ms := t.master
+	if info.AsOwner && ms.cfg.Access != nil {
+		if p, err = ms.deferred.ownerPrincipal(info.ClientID); err != nil {
+			return nil, err
+		}
+	}
+	if info.Node = ""; !ms.edgeGate.await(ms.ctx) {
+		return nil, broker.NotServing()
+	}
+	c, err := t.connect(info, p, out)
+	if err != nil {
+		return nil, err
+	}
+	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
+	c.EndWithToken()
+	ms.observe(Event{Kind: ConnectionStarted, Conn: c})
+	return c, nil
+}
+
+func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (*localConn, error) {
+	ms := t.master
+	if p != nil && p.Guard.Pending() { // a denial would be final, and MQTT 3 confirms a denied message
+		return nil, &broker.Error{Kind: broker.KindNotMaster, Op: "connect", Err: errPermissionsPending}
+	}
+	if info.ID == "" {
+		info.ID = ms.name("ID:")
+	}
+	c := ms.newConn(info, out)
+	c.id = ms.ids.Add(1)
+	c.Principal.Store(p)
+	if info.Via != "" {
+		c.bridgeUser = c.UserRecord()
+	}
+	if info.Via != "" && info.Cluster != "" {
+		c.clusterMark = "_@" + message.BrokerMark(info.Cluster, message.LastBroker(info.Via))
+	}
+	c.room = queue.NewByteBudget(broker.MaxUnwritten, c.reopened)
+	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
+	if err := c.mayUseClientID(); err != nil {
+		c.Cancel()
+		return nil, err
+	}
+	if err := c.awaitPredecessor(); err != nil {
+		c.Cancel()
+		return nil, err
+	}
+	c.drainPrevious()
+	for {
+		old, err := t.admit(c)
+		if err != nil {
+			c.Cancel()
+			return nil, err
+		}
+		if old == nil {
+			t.accepted.Add(1)
+			return c, nil
+		}
+		if old.edgeFrozen() { // the last requests of old, such as RevokeWill, reach only the next master
+			c.Cancel()
+			return nil, broker.NotServing()
+		}
+		if rc, ok := old.Outlet.(*relayConn); ok { // a resume of old could undo the changes of c
+			if rc.logReplaced(); rc.rl.mayHaveGivenUp() && c.sameClient(old) {
+				old.ExpectReconnect()
+			}
+		}
+		old.Fail(broker.Errorf(broker.KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
+		old.Close()
+		<-old.done // another goroutine may be closing it
+	}
+}
+
+// admit registers a connection, or returns an existing connection that must be closed first.
+func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
+	t.Lock()
+	defer t.Unlock()
+	if t.closed || t.master.handover.begun.Load() && !c.relayed() {
+		return nil, &broker.Error{Kind: broker.KindNotMaster, Op: "connect", Detail: "the broker is stopping"}
+	}
+	info := c.Info()
+	if o := t.salvaged[info.ID]; o != nil && c.mayReplace(o) { // its blocked sends have outlasted awaitPredecessor
+		return o, nil
+	}
+	if o := t.salvaged[info.ClientID]; o != nil && info.Steal && c.mayReplace(o) {
+		return o, nil
+	}
+	if o := t.ids[info.ID]; o != nil {
+		if o.Info().User == info.User && o.localClient() == info.ClientID && c.mayReplace(o) {
+			return o, nil
+		}
+		return nil, broker.Errorf(broker.KindInvalidClientID, "connect", "broker %s: connection id %s is in use by another user or client, from %s", t.master.cfg.Name, info.ID, o.Info().Remote)
+	}
+	if id := info.ClientID; id != "" {
+		if o := t.clients[c.clientKey()]; o != nil {
+			if info.Steal && c.mayReplace(o) {
+				return o, nil
+			}
+			return nil, broker.ActiveMQError(broker.KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", t.master.cfg.Name, id, o.Info().Remote)
+		}
+	}
+	if err := c.checkNamesakesLocked(); err != nil {
+		return nil, err
+	}
+	if err := c.chargeConnection(); err != nil {
+		return nil, err
+	}
+	if id := info.ClientID; id != "" {
+		t.clients[c.clientKey()] = c
+		if t.connected != nil && !info.Trusted && !info.AsOwner && c.bridgeUser == "" {
+			t.connected[id] = true
+		}
+	}
+	t.ids[info.ID] = c
+	t.last.add(c)
+	t.all[c] = struct{}{}
+	return nil, nil
+}
+
+// checkNamesakesLocked refuses a bridge whose broker has the name of another neighbour. A route through this broker would take
+// the two for one, and skip the messages between them. Any user can claim a name, so that of another user causes only a warning.
+func (c *localConn) checkNamesakesLocked() error {
+	if c.Info().Cluster == "" {
+		return nil
+	}
+	for o := range c.master.conns.all {
+		if o.Info().Via != c.Info().Via || o.Info().Cluster == "" || o.Info().Cluster == c.Info().Cluster || !o.Info().Relays && !c.Info().Relays {
+			continue
+		}
+		name := message.LastBroker(c.Info().Via)
+		if c.mayReplace(o) {
+			return broker.Errorf(broker.KindInUse, "connect", "another neighbour of the broker %s has the brokerName %q too, so neither would get the other's messages: give each broker its own name", c.master.cfg.Name, name)
+		}
+		if c.master.host.ShouldLog("namesakes") {
+			c.master.cfg.Logger.Warn("Two bridged brokers have one brokerName, so neither gets the other's messages: give each broker its own name",
+				"broker", broker.Clip(name), "remote", c.Info().Remote, "other", o.Info().Remote)
+		}
+	}
+	return nil
+}
+
+func (t *connTable) disconnect(c *localConn) {
+	t.Lock()
+	defer t.Unlock()
+	t.retainStatsLocked(c)
+	t.master.registry.resources.release(&c.charge)
+	delete(t.all, c)
+	if t.clients[c.clientKey()] == c {
+		delete(t.clients, c.clientKey())
+	}
+	if t.ids[c.Info().ID] == c {
+		delete(t.ids, c.Info().ID)
+	}
+	for _, id := range []string{c.formerID, c.formerClient} {
+		if t.salvaged[id] == c {
+			delete(t.salvaged, id)
+		}
+	}
+}
+
+// HasClient reports whether a client with the given client id is connected.
+func (b *Broker) HasClient(id string) bool {
+	ms := b.current()
+	if ms == nil {
+		return false
+	}
+	ms.conns.Lock()
+	defer ms.conns.Unlock()
+	return ms.conns.clients[clientKey{id: id}] != nil
+}
+
+// RecentClients returns the ids of the clients that have connected since the last call, even if they have
+// disconnected again. The first call returns none.
+func (b *Broker) RecentClients() map[string]bool {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	ms.conns.Lock()
+	defer ms.conns.Unlock()
+	connected := ms.conns.connected
+	ms.conns.connected = map[string]bool{}
+	return connected
+}
