@@ -60,7 +60,7 @@ func (j *join) run() error {
 		return err
 	}
 	defer j.retained.begin()()
-	if err := j.backlogs.catchUp(); err != nil { // the replay collects only the later messages
+	if err := j.backlogs.catchUp(); err != nil { // up to the beginning of the replay, which collects the later messages
 		return err
 	}
 	if err := j.readRetained(j.retained, j.to.deliver); err != nil {

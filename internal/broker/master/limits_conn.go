@@ -295,7 +295,7 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 		if d.Kind != message.Queue && d.Kind != message.Topic {
 			continue
 		}
-		if c.isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips checkSessionQueue, but the due message does not
+		if c.isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips sessions.checkQueue, but the due message does not
 			continue
 		}
 		// The scheduler handles other errors when the message is due.

@@ -17,8 +17,7 @@ import (
 // failover and has no field in the store, such as redelivery delays and cached selectors.
 //
 // Each record is stored as a note (session_notes.go) with the owner stateOwner and the name
-// "<queue id> <value> <key>". Every released version reads such notes and leaves them alone, so the
-// records need no new batch version.
+// "<queue id> <value> <key>".
 //
 // Changes take effect in memory at once and never block. One goroutine writes them to the log.
 type queueState struct {

@@ -347,7 +347,7 @@ func readAgain(q request, at queue.Place) ([]byte, error) {
 }
 
 // awaitWritten waits until a large delivery has left the byte budgets of the connection and the
-// subscription. It polls them, because an edge reports only bytes. opened is the value of Conn.opened
+// subscription. It polls them, because an edge reports only bytes. opened is the value of localConn.opened
 // before the delivery.
 func (b *browser) awaitWritten(opened uint64) {
 	c, poll := b.sub.conn, time.NewTicker(10*time.Millisecond)

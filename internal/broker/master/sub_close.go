@@ -61,7 +61,7 @@ func (s *subscription) endAfter(seen uint64, why queue.Reason) {
 
 // giveBack requeues the deliveries with IDs up to seen. They count as failed if seen is the ID of
 // an unsettled delivery of this subscription. They do not count as failed if that delivery was
-// settled or belonged to another consumer. mu is held.
+// settled or belonged to another consumer. Mu is held.
 func (s *subscription) giveBack(seen uint64) {
 	var marked, failed ackSet
 	lastUnsettled := s.Find(seen) != nil

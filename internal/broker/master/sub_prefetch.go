@@ -77,7 +77,7 @@ func (s *subscription) requestCredit(n int, wait time.Duration, empty func()) {
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.box.shard.pull(l, n, p) }})
 }
 
-// requestFromAll passes a pull request to all mailboxes of a subscription. mu is held.
+// requestFromAll passes a pull request to all mailboxes of a subscription. Mu is held.
 func (s *subscription) requestFromAll(p *pullRequest, n int, wait time.Duration) {
 	s.pool.Flow(n)
 	s.stopPullTimer()
@@ -105,7 +105,7 @@ func (s *subscription) requestFromAll(p *pullRequest, n int, wait time.Duration)
 
 // stopPullTimer stops the timer of the previous request to several mailboxes. Most requests are
 // satisfied long before their timeout. A client that pulls a thousand times per second with a
-// timeout of one hour must not accumulate millions of timers. mu is held.
+// timeout of one hour must not accumulate millions of timers. Mu is held.
 func (s *subscription) stopPullTimer() {
 	if s.pullTimer != nil {
 		s.pullTimer.Stop()

@@ -17,7 +17,7 @@ const (
 func (d *delivery) cost() int64 { return ackBytes + int64(d.kilobytes)<<10 }
 
 // countUnacked adds bytes, which may be negative, to the unacknowledged deliveries of a subscription.
-// mu is held.
+// Mu is held.
 func (s *subscription) countUnacked(bytes int64) {
 	before := max(s.unackedBytes-freeUnacked, 0)
 	s.unackedBytes += bytes
