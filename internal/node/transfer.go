@@ -380,7 +380,6 @@ func (r *masterRole) withoutHandover(why error) console.Handover {
 	if r == nil {
 		return console.Handover{}
 	}
-	r.broker.HandoverSize() // waits until the broker has counted the confirmed messages
 	return console.Handover{Discarded: r.broker.VolatileMessages(), Reason: why.Error()}
 }
 

@@ -191,7 +191,7 @@ func (c *line) Send(m *message.Message, tx broker.Tx, done func(error)) error {
 
 func (c *line) SendFrom(p broker.Producer, m *message.Message, tx broker.Tx, done func(error)) error {
 	q := c.newRequest(relaywire.RequestSend, relaywire.FlagOrdered)
-	q.Producer = relaywire.Producer(p)
+	q.Producer = p
 	return c.send(q, m, transactionOf(tx), done)
 }
 

@@ -79,7 +79,7 @@ type accessCheck func(*access.Guard, *access.Identity, access.Right, access.Dest
 
 func (c *localConn) checkAccess(check accessCheck, right access.Right, d message.Destination) error {
 	if !c.authEnabled() || int(d.Kind) >= len(accessKinds) {
-		return nil // checkName refuses an invalid kind
+		return nil // broker.CheckName refuses an invalid kind
 	}
 	p := c.Principal.Load()
 	err := check(p.Guard, p.User, right, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name})
@@ -134,7 +134,8 @@ func (c *localConn) maySendAll(d message.Destination) error {
 // longer those of checked.
 func (c *localConn) recheckRequest(checked *broker.Principal, sends []outgoing, acks []*ackSet) error {
 	p := c.Principal.Load()
-	if p != nil && p.Final && !p.Closing && p.Guard != c.master.cfg.Access() { // AccessChanged does not reach deferred work
+	isDeferred := p != nil && p.Final && !p.Closing
+	if isDeferred && p.Guard != c.master.cfg.Access() { // AccessChanged does not reach deferred work
 		p = c.master.deferred.principalFor(c.UserRecord())
 		c.Principal.Store(p)
 	}
@@ -182,7 +183,8 @@ func (c *localConn) maySubscribe(all []message.Destination, durable bool, virtua
 		if err := c.mayReadUnder(virtual, d, durable); err != nil {
 			return err
 		}
-		if !durable && virtual.watches(d) || d.Kind.IsTopic() && wildcard.IsPattern(d.Name) {
+		isTopicPattern := d.Kind.IsTopic() && wildcard.IsPattern(d.Name)
+		if isTopicPattern || !durable && virtual.watches(d) {
 			continue // a wildcard creates no destination
 		}
 		if err := c.mayCreate(d); err != nil {
@@ -234,10 +236,10 @@ func (c *localConn) MaySend(d message.Destination) error {
 // mayCreate checks that the user may create a destination, unless the destination exists. Advisory
 // topics need no permission, because the broker creates them.
 func (c *localConn) mayCreate(d message.Destination) error {
-	if !c.authEnabled() || d.Kind.IsTemp() || broker.IsAdvisory(d) || d.Kind == message.Topic && c.Principal.Load().AnyTopic {
+	if !c.authEnabled() || d.Kind.IsTemp() || broker.IsAdvisory(d) {
 		return nil
 	}
-	if c.master.registry.has(d) {
+	if d.Kind == message.Topic && c.Principal.Load().AnyTopic || c.master.registry.has(d) {
 		return nil
 	}
 	may := c.may
@@ -252,7 +254,8 @@ func (c *localConn) mayCreate(d message.Destination) error {
 		}
 		return c.master.registry.stored.explain(err)
 	}
-	if err == nil && d.Kind == message.Queue && session.IsQueue(d.Name) && c.creator().outsider {
+	ofSession := d.Kind == message.Queue && session.IsQueue(d.Name)
+	if err == nil && ofSession && c.creator().outsider {
 		return c.mayAddToSession(session.ClientOf(d.Name), true)
 	}
 	return err

@@ -15,7 +15,7 @@ import (
 // or a scheduled message. Such work keeps a record of its user, and runs with that user's current permissions.
 type deferredWork struct{ master *master }
 
-// recordOrClaim is userRecord for work that may run after the broker has got logins.
+// recordOrClaim is UserRecord for work that may run after the broker has got logins.
 func (c *connection) recordOrClaim() string {
 	return cmp.Or(c.UserRecord(), byClaim+broker.Clip(c.Info().User))
 }

@@ -20,7 +20,11 @@ import (
 // With access control, both connections must have the same user.
 func (c *localConn) mayReplace(o *localConn) bool {
 	self, other := c.Principal.Load(), o.Principal.Load()
-	return self == nil || other == nil || self.User.Is(other.User) || !self.User.Proven() && !other.User.Proven() && self.User.User == other.User.User
+	if self == nil || other == nil || self.User.Is(other.User) {
+		return true
+	}
+	bothGuests := !self.User.Proven() && !other.User.Proven()
+	return bothGuests && self.User.User == other.User.User
 }
 
 // A clientKey is unique among the open connections. For a bridge it includes the user's record. The client id of a
@@ -311,7 +315,8 @@ func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
 			return c.refuseSessionOf(client, err)
 		}
 	}
-	if len(notes) == 0 || c.OwnsSession(notes) || !ofMQTT && c.sharesClientID() {
+	hasOtherOwner := len(notes) > 0 && !c.OwnsSession(notes)
+	if !hasOtherOwner || !ofMQTT && c.sharesClientID() {
 		return err
 	}
 	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
@@ -358,5 +363,9 @@ func (c *localConn) ownsTemp(d message.Destination) bool {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	temp := reg.temps[d]
-	return temp != nil && !d.Composite() && tempOwner(temp).authEnabled() && c.mayReplace(tempOwner(temp))
+	if temp == nil || d.Composite() {
+		return false
+	}
+	owner := tempOwner(temp)
+	return owner.authEnabled() && c.mayReplace(owner)
 }

@@ -225,7 +225,8 @@ func (s *jobSender) refuses(ctx context.Context, ms *master, m *message.Message)
 			return true
 		}
 	}
-	return broker.KindOf(err) == broker.KindSecurity && err != nil || errors.Is(err, errJobWaits) || errors.Is(err, errPermissionsPending)
+	unknown := errors.Is(err, errJobWaits) || errors.Is(err, errPermissionsPending)
+	return unknown || broker.KindOf(err) == broker.KindSecurity
 }
 
 // checkFormerOwner refuses a salvaged job that its sender may no longer send, because the salvage's user becomes its owner.

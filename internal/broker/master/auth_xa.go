@@ -23,9 +23,8 @@ func (c *localConn) mayEnd(b *branch) error {
 		return nil
 	}
 	tx, prepared := c.master.branches.get(b)
-	began := tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.mayReplace(tx.c))
 	switch {
-	case began:
+	case tx != nil && c.hasUserOf(tx.c):
 		return nil
 	case tx != nil && prepared == nil, !c.mayPerform(c.master.cfg.Store.Touches(b.xid)), !c.mayUseDestinations(prepared):
 		return c.refuseBranch(b.xid)
@@ -34,6 +33,11 @@ func (c *localConn) mayEnd(b *branch) error {
 		return err
 	}
 	return nil
+}
+
+// hasUserOf reports whether o is the same connection, or one on which the same user has logged in.
+func (c *localConn) hasUserOf(o *localConn) bool {
+	return o.is(c) || o.authEnabled() && c.mayReplace(o)
 }
 
 // mayJoin is mayEnd for a connection that adds work to a branch. All work is checked again with the login that began
@@ -83,7 +87,9 @@ func (c *localConn) mayRollBack(b *branch) error {
 			}
 			return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !c.mayDiscardAt(message.Topics(name)) })
 		}
-		if d := m.Destination; !c.mayDiscardCopies(d) || d.Kind.IsTemp() && c.mayInspect(access.Read, d) != nil || slices.ContainsFunc(t.Targets, protected) {
+		d := m.Destination
+		mayDiscard := c.mayDiscardCopies(d) && (!d.Kind.IsTemp() || c.mayInspect(access.Read, d) == nil)
+		if !mayDiscard || slices.ContainsFunc(t.Targets, protected) {
 			return broker.Errorf(broker.KindSecurity, "", "User %s is not authorized to end: transaction %s: the user is not the recorded sender of its messages, "+
 				"so a rollback needs read or admin on their destinations, or quorate transaction rollback", c.Principal.Load().User.User, b.xid)
 		}

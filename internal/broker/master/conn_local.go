@@ -2,7 +2,6 @@ package master
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// A localConn is a request queue of a connection at the master. Conn documents its exported methods.
+// A localConn is a request queue of a connection at the master. broker.Conn documents its exported methods.
 type localConn struct {
 	*connection
 	pipe pipeline
@@ -131,13 +130,14 @@ func (c *localConn) Leave() {
 	}
 	c.left.Store(true)
 	c.endSubscriptions()
-	c.releaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
+	c.master.conns.releaseClientID(c) // last, so that the next connection with this client id finds the durable subscriptions inactive
 }
 
 // interrupted reports whether the broker, and not the client, is ending the connection. The end of each of its consumers
 // starts a grace period for the consumer's selector or shared subscription. Other consumers cannot shorten that period.
 func (c *localConn) interrupted() bool {
-	return c.expected.Load() || c.Dropped.Load() || c.edgeLost() || c.master.stopping.Load()
+	byBroker := c.expected.Load() || c.Dropped.Load()
+	return byBroker || c.edgeLost() || c.master.stopping.Load()
 }
 
 // endSubscriptions ends all subscriptions of the connection. Close and Leave may call it
@@ -154,20 +154,8 @@ func (c *localConn) endSubscriptions() {
 	}
 }
 
-func (c *localConn) releaseClientID() {
-	ms := c.master
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	if ms.conns.clients[c.clientKey()] == c.main {
-		delete(ms.conns.clients, c.clientKey())
-	}
-}
-
 func (c *localConn) TakenOver() bool {
-	ms := c.master
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	next := ms.conns.clients[c.clientKey()]
+	next := c.master.conns.byClient(c.clientKey())
 	return next != nil && next != c.main
 }
 
@@ -191,8 +179,6 @@ func disown[K comparable](c *localConn, set *map[K]struct{}, k K) {
 	defer c.mu.Unlock()
 	delete(*set, k)
 }
-
-// The following code supports protocols whose clients resume a persistent session.
 
 func (c *localConn) OwnDurables() []store.Subscription {
 	return c.master.registry.durablesOfClient(c.Info().ClientID)
@@ -221,142 +207,9 @@ func (c *localConn) After(done func(error)) {
 	c.submit(&op{name: "wait", done: done})
 }
 
-// drainPrevious lets an existing connection with c's client id finish its pending requests. It is
-// called before c either replaces that connection or is refused.
-func (c *localConn) drainPrevious() {
-	ms := c.master
-	if c.Info().ClientID == "" || c.Info().Gone == nil { // no client waits for an internal connection
-		return
-	}
-	ms.conns.Lock()
-	old := ms.conns.clients[c.clientKey()]
-	ms.conns.Unlock()
-	if old == nil {
-		return
-	}
-	if d, ok := old.Outlet.(broker.Drainer); ok && d.Drain(c.Ctx.Done()) {
-		if rc, ok := d.(*relayConn); ok && !old.Ended.Load() { // Close cancels its blocked sends, which a resume would repeat
-			rc.logReplaced()
-		}
-		old.Close()
-		<-old.done // another goroutine may be closing it
-	}
-}
-
-// A drain disconnects single clients of an edge while the master continues to serve. Such a client
-// must not hold a delivery whose acknowledgement would be lost, and its next connection must not
-// overtake its last requests, which take another route to the master.
-
-const (
-	// predecessorPoll is the time between two checks whether a handover has frozen a waiting login.
-	predecessorPoll = 2 * time.Millisecond
-	// predecessorTimeout limits how long a login waits for the end of the client's previous connection.
-	predecessorTimeout = 3 * time.Second
-)
-
-func (c *localConn) PrepareDisconnect(ctx context.Context) {
-	c.ExpectReconnect()
-}
-
-// stopDeliveries is the master's part of PrepareDisconnect. It also applies to later subscriptions.
-// When it returns, the Outlet has received the last delivery of the stopped subscriptions.
-func (c *localConn) stopDeliveries() error {
-	c.departing.Store(true)
-	for _, s := range c.subscriptions() {
-		s.stopIfDeparting()
-	}
-	for _, s := range c.master.shards {
-		if s.runAndWait(c.Ctx, func() {}) != nil { // a dispatch may be in progress
-			return broker.ErrConnectionClosed
-		}
-	}
-	return nil
-}
-
-func (s *subscription) stopIfDeparting() {
-	if !s.conn.departing.Load() || !s.spec.OutlivesDisconnect(s.conn.Info()) {
-		return
-	}
-	s.room.Close()
-	if box := s.topicMailbox(); box != nil { // the subscriber is not slow, so its pending message limit must not apply
-		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-			if slices.ContainsFunc(box.allSources(), func(l *source) bool { return l.sub == s }) {
-				box.open().Pause(true)
-			}
-		}})
-	}
-}
-
-// awaitLastSends delays the end of a departing connection until its sends have reached their queues.
-// A non-persistent message of the client's next connection needs no log entry, and would overtake them.
-func (c *localConn) awaitLastSends() {
-	if c.departing.Load() {
-		_ = c.master.syncLog(c.Ctx) // it fails only if the connection or the term has ended
-	}
-}
-
-// awaitPredecessor waits until a connection with c's ID or client id has ended, if its edge is
-// disconnecting it. The edge closes that connection after it has forwarded the client's last requests.
-func (c *localConn) awaitPredecessor() error {
-	old := c.predecessor()
-	if old == nil {
-		return nil
-	}
-	timeout, poll := time.NewTimer(predecessorTimeout), time.NewTicker(predecessorPoll)
-	defer timeout.Stop()
-	defer poll.Stop()
-	for {
-		select {
-		case <-old.done:
-			return nil
-		case <-timeout.C:
-			return nil
-		case <-c.Info().Gone:
-			return broker.ErrConnectionClosed
-		case <-c.Ctx.Done():
-			return broker.NotServing()
-		case <-poll.C:
-			if rc, ok := c.Outlet.(*relayConn); ok && rc.rl.frozen.Load() { // the edge repeats the login at the next master
-				return broker.NotServing()
-			}
-		}
-	}
-}
-
-// precede records the ids that a connection has given up. A salvaged connection, which has given up both, becomes
-// the predecessor of the logins with those ids.
-func (c *localConn) precede(formerID, formerClient string) {
-	conns := &c.master.conns
-	conns.Lock()
-	defer conns.Unlock()
-	c.formerID, c.formerClient = formerID, formerClient
-	for _, id := range []string{formerID, formerClient} {
-		if _, open := conns.all[c]; open && id != "" && formerID != "" {
-			c.departing.Store(true) // only the first master gets the call of stopDeliveries
-			put(&conns.salvaged, id, c)
-		}
-	}
-}
-
 // localID and localClient return the ids that noLocal compares.
 func (c *localConn) localID() string     { return cmp.Or(c.formerID, c.Info().ID) }
 func (c *localConn) localClient() string { return cmp.Or(c.formerClient, c.Info().ClientID) }
-
-// predecessor returns the departing connection that has c's ID or client id, or nil.
-func (c *localConn) predecessor() *localConn {
-	if c.Info().Gone == nil { // the connection is internal, or is being resumed
-		return nil
-	}
-	ms := c.master
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	for _, old := range []*localConn{ms.conns.ids[c.Info().ID], ms.conns.clients[c.clientKey()], ms.conns.salvaged[c.Info().ID], ms.conns.salvaged[c.Info().ClientID]} {
-		if old != nil && old.departing.Load() {
-			return old
-		}
-	}
-	return nil
-}
 
 // usable returns an error if the connection has ended, or if a handover has sealed the master.
 func (c *connection) usable(op string) error {

@@ -75,7 +75,7 @@ func (c *localConn) submit(o *op) {
 	c.pipe.drain()
 }
 
-// submitSends is submitTagged for a request that adds messages only in memory; see master.fence.
+// submitSends is submitTagged for a request that adds messages only in memory; see handoverProgress.fence.
 func (c *localConn) submitSends(o *op, t requestTag) {
 	if !c.master.handover.unlessFenced(func() { c.submitTagged(o, t) }) {
 		o.err = transferError(o.name)
@@ -194,14 +194,8 @@ func (p *pipeline) next(drainer bool) *op {
 func (p *pipeline) drain() {
 	p.applyEffects()
 	for o := p.next(false); o != nil; o = p.next(true) {
-		if o.err != nil && o.shardBytes > 0 {
-			o.c.master.admission.release(o.shardBytes)
-		}
-		if o.err != nil && o.undo != nil && !errors.Is(o.err, broker.ErrUnknown) {
-			o.undo(o)
-		}
-		if o.err != nil && o.send != nil && o.send.kind == unconfirmedSend && !broker.EndsConnection(o.err) {
-			o.c.LogRefusal(o.send.msg, o.err)
+		if o.err != nil {
+			o.failed()
 		}
 		if o.done != nil {
 			o.done(o.err)
@@ -209,6 +203,19 @@ func (p *pipeline) drain() {
 		if broker.EndsConnection(o.err) {
 			o.c.Fail(o.err)
 		}
+	}
+}
+
+// failed releases and reverts what a failed request has taken.
+func (o *op) failed() {
+	if o.shardBytes > 0 {
+		o.c.master.admission.release(o.shardBytes)
+	}
+	if o.undo != nil && !errors.Is(o.err, broker.ErrUnknown) {
+		o.undo(o)
+	}
+	if o.send != nil && o.send.kind == unconfirmedSend && !broker.EndsConnection(o.err) {
+		o.c.LogRefusal(o.send.msg, o.err)
 	}
 }
 

@@ -167,7 +167,9 @@ func (s *subscription) consumerCount() int { return s.consumersIn(s.destinationC
 // consumersIn adds up the consumers in the subscription's destinationCounters. The advisory for a
 // topic or a pattern of topics also counts the durable subscriptions, whether or not they are active.
 func (s *subscription) consumersIn(all []*counters) (n int) {
-	if ms, d := s.conn.master, s.spec.Destination; d.Kind == message.Topic && !d.Composite() && !broker.IsAdvisory(d) && ms.advisor.wants(&Event{Kind: ConsumerAdded}) {
+	ms, d := s.conn.master, s.spec.Destination
+	isOneTopic := d.Kind == message.Topic && !d.Composite() && !broker.IsAdvisory(d)
+	if isOneTopic && ms.advisor.wants(&Event{Kind: ConsumerAdded}) {
 		for _, t := range ms.registry.topicsMatching(d.Name) {
 			n += int(t.stats.consumers.Load()) + t.durableCount()
 		}

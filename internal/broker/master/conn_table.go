@@ -89,6 +89,7 @@ func (t *connTable) connectDirect(info broker.ConnInfo, p *broker.Principal, out
 	return c, nil
 }
 
+// connect opens the connection of an authenticated client, after the connections that it replaces have ended.
 func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (*localConn, error) {
 	ms := t.master
 	if p != nil && p.Guard.Pending() { // a denial would be final, and MQTT 3 confirms a denied message
@@ -108,35 +109,37 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 	}
 	c.room = queue.NewByteBudget(broker.MaxUnwritten, c.reopened)
 	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
+	if err := t.enter(c); err != nil {
+		c.Cancel()
+		return nil, err
+	}
+	t.accepted.Add(1)
+	return c, nil
+}
+
+// enter adds c to the table. It first closes the connections that c replaces.
+func (t *connTable) enter(c *localConn) error {
 	if err := c.mayUseClientID(); err != nil {
-		c.Cancel()
-		return nil, err
+		return err
 	}
-	if err := c.awaitPredecessor(); err != nil {
-		c.Cancel()
-		return nil, err
+	if err := t.awaitPredecessor(c); err != nil {
+		return err
 	}
-	c.drainPrevious()
+	t.drainPrevious(c)
 	for {
 		old, err := t.admit(c)
-		if err != nil {
-			c.Cancel()
-			return nil, err
-		}
-		if old == nil {
-			t.accepted.Add(1)
-			return c, nil
+		if err != nil || old == nil {
+			return err
 		}
 		if old.edgeFrozen() { // the last requests of old, such as RevokeWill, reach only the next master
-			c.Cancel()
-			return nil, broker.NotServing()
+			return broker.NotServing()
 		}
 		if rc, ok := old.Outlet.(*relayConn); ok { // a resume of old could undo the changes of c
 			if rc.logReplaced(); rc.rl.mayHaveGivenUp() && c.sameClient(old) {
 				old.ExpectReconnect()
 			}
 		}
-		old.Fail(broker.Errorf(broker.KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
+		old.Fail(broker.Errorf(broker.KindInvalidClientID, "connect", "the client has reconnected from %s", c.Info().Remote))
 		old.Close()
 		<-old.done // another goroutine may be closing it
 	}
@@ -170,7 +173,7 @@ func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
 			return nil, broker.ActiveMQError(broker.KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", t.master.cfg.Name, id, o.Info().Remote)
 		}
 	}
-	if err := c.checkNamesakesLocked(); err != nil {
+	if err := t.checkNamesakesLocked(c); err != nil {
 		return nil, err
 	}
 	if err := c.chargeConnection(); err != nil {
@@ -178,7 +181,8 @@ func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
 	}
 	if id := info.ClientID; id != "" {
 		t.clients[c.clientKey()] = c
-		if t.connected != nil && !info.Trusted && !info.AsOwner && c.bridgeUser == "" {
+		isApplication := !info.Trusted && !info.AsOwner && c.bridgeUser == ""
+		if t.connected != nil && isApplication {
 			t.connected[id] = true
 		}
 	}
@@ -190,12 +194,14 @@ func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
 
 // checkNamesakesLocked refuses a bridge whose broker has the name of another neighbour. A route through this broker would take
 // the two for one, and skip the messages between them. Any user can claim a name, so that of another user causes only a warning.
-func (c *localConn) checkNamesakesLocked() error {
+func (t *connTable) checkNamesakesLocked(c *localConn) error {
 	if c.Info().Cluster == "" {
 		return nil
 	}
-	for o := range c.master.conns.all {
-		if o.Info().Via != c.Info().Via || o.Info().Cluster == "" || o.Info().Cluster == c.Info().Cluster || !o.Info().Relays && !c.Info().Relays {
+	for o := range t.all {
+		self, other := c.Info(), o.Info()
+		isNamesake := other.Via == self.Via && other.Cluster != "" && other.Cluster != self.Cluster
+		if multiHop := self.Relays || other.Relays; !isNamesake || !multiHop {
 			continue
 		}
 		name := message.LastBroker(c.Info().Via)
@@ -210,6 +216,16 @@ func (c *localConn) checkNamesakesLocked() error {
 	return nil
 }
 
+// releaseClientID frees the client id of c, unless another connection has taken it over.
+func (t *connTable) releaseClientID(c *localConn) {
+	t.Lock()
+	defer t.Unlock()
+	if t.clients[c.clientKey()] == c.main {
+		delete(t.clients, c.clientKey())
+	}
+}
+
+// disconnect removes a connection that has released its resources.
 func (t *connTable) disconnect(c *localConn) {
 	t.Lock()
 	defer t.Unlock()
@@ -232,12 +248,7 @@ func (t *connTable) disconnect(c *localConn) {
 // HasClient reports whether a client with the given client id is connected.
 func (b *Broker) HasClient(id string) bool {
 	ms := b.current()
-	if ms == nil {
-		return false
-	}
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	return ms.conns.clients[clientKey{id: id}] != nil
+	return ms != nil && ms.conns.byClient(clientKey{id: id}) != nil
 }
 
 // RecentClients returns the ids of the clients that have connected since the last call, even if they have

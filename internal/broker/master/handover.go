@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -12,17 +11,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
-	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A planned transfer has these steps:
 //
 //  1. [Broker.BeginHandover] stops the deliveries and waits for the acknowledgements.
-//  2. The caller disconnects the clients. It calls [Conn.ExpectReconnect] for each connection.
+//  2. The caller disconnects the clients. It calls [broker.Conn.ExpectReconnect] for each connection.
 //  3. [Broker.HandOver] writes the volatile state to the log.
 //  4. The caller transfers leadership and calls [Broker.Stop].
 //  5. [Broker.Start] on the next master imports the state.
@@ -62,7 +58,7 @@ type handoverProgress struct {
 	imported atomic.Int64 // bytes of the messages from the previous master, which no limit of this one may discard
 
 	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
-	fenced   atomic.Bool  // no message enters or leaves a mailbox anymore; see master.fence
+	fenced   atomic.Bool  // no message enters or leaves a mailbox anymore; see fence
 	changing atomic.Int64 // running calls of unlessFenced
 
 	mu             sync.Mutex
@@ -84,6 +80,20 @@ func (b *Broker) Inherited() (messages int64, edges []string) {
 		edges = slices.Clone(ms.handover.resumed)
 	}
 	return messages, edges
+}
+
+// noteResumed records that the edge of a member has resumed connections.
+func (h *handoverProgress) noteResumed(node string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.resumed = append(h.resumed, node)
+}
+
+// noteLost records that the inherited messages of a connection have ended with it.
+func (h *handoverProgress) noteLost(id string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.inherited, id)
 }
 
 // holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that
@@ -169,46 +179,13 @@ func (b *Broker) BeginHandover(ctx context.Context, o HandoverOptions) {
 	}
 }
 
-// fragileConns returns the fragileOwner of each mailbox that has messages.
-func (h *handoverProgress) fragileConns() (all map[*relayConn]*localConn) {
-	for _, box := range h.volatileMailboxes() {
-		if c, rc := box.fragileOwner(); rc != nil {
-			put(&all, rc, c)
-		}
-	}
-	return all
-}
-
-// fragileOwner returns the open, relayed connection whose disconnect deletes a mailbox. rc is nil if there is none.
-func (b *mailbox) fragileOwner() (c *localConn, rc *relayConn) {
-	if b.id == 0 && !b.isTopicSubscriber() {
-		c = tempOwner(b)
-	} else if sources := b.allSources(); b.id == 0 && len(sources) > 0 && !sources[0].sub.readsAdvisories() {
-		c = sources[0].sub.conn
-	}
-	if c != nil && !c.Info().Resumes {
-		rc, _ = c.Outlet.(*relayConn)
-	}
-	return c, rc
-}
-
-// EdgeBacklogs returns, for each member, how many of the messages that HandOver has passed on are lost unless
-// its edge resumes at the next master. That requires the member to have the whole log.
-func (b *Broker) EdgeBacklogs() map[string]int64 {
-	ms := b.current()
-	if ms == nil {
-		return nil
-	}
-	ms.handover.mu.Lock()
-	defer ms.handover.mu.Unlock()
-	return maps.Clone(ms.handover.atEdges)
-}
-
 // unsettled returns the number of deliveries to direct, fragile and XA clients that the next master would repeat.
 // It includes the deliveries that open transactions have acknowledged.
 func (h *handoverProgress) unsettled(fragile map[*relayConn]*localConn) (n int) {
 	for _, c := range h.master.conns.list() {
-		if rc, ok := c.Outlet.(*relayConn); c.relayed() && !(ok && (fragile[rc] != nil || rc.usesXA())) { // a later prepare could hold a non-persistent message
+		rc, _ := c.Outlet.(*relayConn)
+		awaited := rc != nil && (fragile[rc] != nil || rc.usesXA()) // a later prepare could hold a non-persistent message
+		if c.relayed() && !awaited {
 			continue
 		}
 		for _, s := range c.subscriptions() {
@@ -264,15 +241,15 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	}
 	ms.stopping.Store(true)
 	ms.handover.begun.Store(true)
-	b.freezeEdges(ctx)
+	ms.relays.freeze(ctx)
 	ms.handover.awaitClosing(ctx)
 	wills := ms.wills.handOver(ctx)
 	ms.handover.sealed.Store(true)
 	ms.handover.awaitRemovals(ctx)
 	report, err := ms.handover.export(ctx, wills)
 	if err != nil {
-		report = HandoverReport{Discarded: b.VolatileMessages()}
-		report.Excess = report.Discarded
+		lost, _ := ms.handover.countVolatile()
+		report = HandoverReport{Discarded: lost, Excess: lost}
 	} else {
 		ms.retained.logVolatileNotes(ctx)
 	}
@@ -295,306 +272,4 @@ func (h *handoverProgress) awaitClosing(ctx context.Context) {
 			}
 		}
 	}
-}
-
-// VolatileMessages returns the number of messages that Stop would discard, because they are only in
-// memory or in the spill. Advisory messages are not counted.
-func (b *Broker) VolatileMessages() int64 {
-	ms := b.current()
-	if ms == nil {
-		return 0
-	}
-	messages, _ := ms.handover.countVolatile()
-	return messages
-}
-
-// HandoverSize returns the size of the messages that VolatileMessages counts. complete is false if a
-// planned transfer would now discard messages.
-func (b *Broker) HandoverSize() (size int64, complete bool) { return b.WatchHandover()() }
-
-// WatchHandover returns a HandoverSize that tells a backlog from messages in flight, which a busy broker
-// always has. A mailbox or prepared branch counts only until it is done with the messages of the first call.
-func (b *Broker) WatchHandover() func() (size int64, complete bool) {
-	var waiting map[any]backlogMark
-	return func() (size int64, complete bool) {
-		ms := b.current()
-		if ms == nil || ms.countArrivals(ms.ctx) != nil {
-			return 0, true
-		}
-		still := map[any]backlogMark{}
-		note := func(holder any, box *mailbox) {
-			mark, marked := waiting[holder]
-			if waiting == nil && box != nil {
-				mark = box.markBacklog()
-			}
-			if waiting == nil || marked && (box == nil || !box.hasPassed(mark)) {
-				still[holder] = mark
-			}
-		}
-		for e := range ms.branches.preparedVolatileAcks() {
-			note(e, nil)
-		}
-		for _, box := range ms.handover.volatileMailboxes() {
-			size += box.stats.volatileBytes.Load()
-			if ms.losesBacklog(box, (*localConn).mayEndAtTransfer) {
-				note(box, box)
-			}
-		}
-		waiting = still
-		return size, len(waiting) == 0 && size <= ms.handover.limit()
-	}
-}
-
-// countArrivals waits until the shards have counted the confirmed messages.
-func (ms *master) countArrivals(ctx context.Context) error {
-	for _, s := range ms.shards {
-		if err := s.runAndWait(ctx, func() {}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// losesBacklog reports whether a mailbox has undelivered messages, and a client that cannot resume it or that ends.
-func (ms *master) losesBacklog(box *mailbox, ends func(*localConn) bool) bool {
-	if box.id != 0 {
-		return false
-	}
-	waiting := box.undeliveredVolatile()
-	for _, l := range box.allSources() {
-		if box.isTopicSubscriber() && l.sub.resumable() && !ends(l.sub.conn) {
-			return false
-		}
-	}
-	var owner *localConn
-	if sources := box.allSources(); !box.isTopicSubscriber() {
-		if owner = tempOwner(box); owner.resumable() && !ends(owner) {
-			return false
-		}
-	} else if len(sources) > 0 {
-		owner = sources[0].sub.conn
-	}
-	ms.registry.mu.RLock()
-	defer ms.registry.mu.RUnlock()
-	if waiting <= 0 || owner == nil {
-		return false
-	}
-	d := ms.detached.holder(owner)
-	return d == nil || d.parked[box.dest] == box
-}
-
-// endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.
-// See edgeConn.dismissIfIncomplete. STOMP also disconnects after a transaction that edgeConn.repeatState has failed.
-func (c *localConn) endsAtTransfer() bool {
-	return c.relayed() && !c.Info().Resumes && (c.acksOutliveConsumer() ||
-		slices.ContainsFunc(c.subscriptions(), func(s *subscription) bool { return s.spec.Browser }) ||
-		slices.ContainsFunc(c.transactions(), func(t *transaction) bool { return t.xid != nil && !t.hasEnded() }))
-}
-
-// mayEndAtTransfer adds to endsAtTransfer that a prepared branch may hold the connection's messages.
-func (c *localConn) mayEndAtTransfer() bool {
-	rc, relayed := c.Outlet.(*relayConn)
-	return c.endsAtTransfer() || relayed && !c.Info().Resumes && rc.usesXA()
-}
-
-// acksOutliveConsumer reports whether an open transaction holds a message of a consumer that has closed.
-func (c *localConn) acksOutliveConsumer() bool {
-	for _, t := range c.transactions() {
-		for l := range t.sources() {
-			if !l.box.isTopicSubscriber() && l.sub.isClosed() {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// countVolatile returns the number of messages that are not in the store, and the number of
-// mailboxes that have such messages.
-func (h *handoverProgress) countVolatile() (messages, mailboxes int64) {
-	for _, box := range h.volatileMailboxes() {
-		messages += box.stats.volatile.Load()
-		mailboxes++
-	}
-	return messages, mailboxes
-}
-
-func (h *handoverProgress) volatileMailboxes() []*mailbox {
-	boxes := h.master.registry.boxes()
-	for _, c := range h.master.conns.list() {
-		for _, s := range c.subscriptions() {
-			if box := s.topicMailbox(); box != nil && !s.readsAdvisories() {
-				boxes = append(boxes, box)
-			}
-		}
-	}
-	return slices.DeleteFunc(append(boxes, h.master.detached.mailboxes()...), func(box *mailbox) bool { return box.stats.volatile.Load() <= 0 })
-}
-
-// syncLog waits until the log has applied all earlier proposals.
-func (ms *master) syncLog(ctx context.Context) error {
-	return ms.proposeBatch(new(store.Batch)).wait(ctx)
-}
-
-// syncShards waits until each shard has handled its earlier events, and has received the pages that
-// it had requested.
-func (ms *master) syncShards(ctx context.Context) error {
-	for _, s := range ms.shards {
-		if _, err := s.readPage(ctx, request{box: &mailbox{shard: s}, query: new(queue.Query)}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// A pendingStep receives the outcome of one asynchronous step of a handover.
-type pendingStep chan error
-
-func (p pendingStep) wait(ctx context.Context) error {
-	select {
-	case err := <-p:
-		return err
-	case <-ctx.Done():
-		return &broker.Error{Kind: broker.KindUnknown, Op: handoverOp, Err: ctx.Err()}
-	}
-}
-
-// proposeBatch proposes a batch without waiting for its outcome.
-func (ms *master) proposeBatch(b *store.Batch) pendingStep {
-	p := make(pendingStep, 1)
-	ms.cfg.Store.Propose(b, func(_ store.Result, err error) { p <- storeError(handoverOp, err) })
-	return p
-}
-
-// runAndWait calls f on the shard's goroutine and waits for it.
-func (s *shard) runAndWait(ctx context.Context, f func()) error {
-	p := make(pendingStep, 1)
-	s.inbox.post(event{kind: evFunc, call: func() {
-		f()
-		p <- nil
-	}})
-	return s.await(ctx, p)
-}
-
-// await waits for a step of the shard, which never completes after the end of the term.
-func (s *shard) await(ctx context.Context, p pendingStep) error {
-	select {
-	case err := <-p:
-		return err
-	case <-ctx.Done():
-		return p.wait(ctx)
-	case <-s.master.ctx.Done():
-		return broker.NotServing()
-	}
-}
-
-// readPage passes a request to the loader after the shard's earlier events, and waits for the page.
-func (s *shard) readPage(ctx context.Context, q request) (*page, error) {
-	var result *page
-	done := make(pendingStep, 1)
-	q.then = func(p *page) {
-		result = p
-		done <- p.err
-	}
-	s.inbox.post(event{kind: evFunc, call: func() { s.loader.inbox.post(q) }})
-	if err := s.await(ctx, done); err != nil {
-		return nil, err
-	}
-	return result, nil
-}
-
-// A purge, removal or move must not overlap the export. The next master would import messages that
-// the operation has removed, and would miss those that are on their way to another queue.
-
-// beginRemoval registers an operation that takes messages out of a queue. Unless it returns an
-// error, the caller must call endRemoval.
-func (h *handoverProgress) beginRemoval(op string) error {
-	h.removals.Add(1) // first, so that HandOver cannot miss an operation that is allowed
-	if h.sealed.Load() {
-		h.endRemoval()
-		return transferError(op)
-	}
-	return nil
-}
-
-func (h *handoverProgress) endRemoval() { h.removals.Add(-1) }
-
-// awaitRemovals waits until the running operations have finished their current steps, and until no
-// non-persistent message is being dead-lettered. Flow control may block a move, so the wait uses at most
-// a quarter of the time that ctx has left.
-func (h *handoverProgress) awaitRemovals(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(h.master.ctx, cancel)()
-	if h.master.syncLog(ctx) != nil || h.master.syncShards(ctx) != nil { // a send in flight can start a resend
-		return
-	}
-	limit := timing.Timeout(handoverRemovals)
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = time.Until(deadline) / 4
-	}
-	defer time.AfterFunc(limit, cancel).Stop()
-	for h.removals.Load() > 0 || h.movesVolatile(ctx) {
-		select {
-		case <-time.After(handoverPoll):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// movesVolatile reports whether a mailbox with non-persistent messages has pending moves.
-func (h *handoverProgress) movesVolatile(ctx context.Context) bool {
-	var moving atomic.Bool
-	for _, s := range h.master.shards {
-		if s.runAndWait(ctx, func() {
-			for box := range s.boxes {
-				if box.stats.volatile.Load() > 0 {
-					s.releaseHeld(box)
-					if s.perform(box); box.pendingMoves > 0 {
-						s.mark(box) // the dispatch proposes the moves
-						moving.Store(true)
-					}
-				}
-			}
-		}) != nil {
-			return false
-		}
-	}
-	return moving.Load()
-}
-
-// fence refuses all further changes of messages, and waits until the earlier ones are submitted. A later
-// change could leave a confirmed message in the memory of this master, after the export has read it.
-func (h *handoverProgress) fence(ctx context.Context) error {
-	h.fenced.Store(true)
-	for h.changing.Load() > 0 {
-		if err := timing.Sleep(ctx, handoverPoll); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// unlessFenced calls submit and reports true, unless the export has begun.
-func (h *handoverProgress) unlessFenced(submit func()) bool {
-	h.changing.Add(1) // first, so that fence cannot miss a call that is allowed
-	defer h.changing.Add(-1)
-	open := !h.fenced.Load()
-	if open {
-		submit()
-	}
-	return open
-}
-
-// propose is Store.Propose for a batch that may add or remove messages.
-func (ms *master) propose(b *store.Batch, done func(store.Result, error)) {
-	if !ms.handover.unlessFenced(func() { ms.cfg.Store.Propose(b, done) }) {
-		done(store.Result{}, store.ErrRefused)
-	}
-}
-
-// transferError returns the error for a request that a sealed master refuses.
-func transferError(op string) error {
-	return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "leadership is being transferred"}
 }

@@ -99,8 +99,15 @@ func (c *localConn) sameClient(o *localConn) bool { return o != nil && c.localID
 // resumable reports whether a client can take over the subscription's pending topic messages.
 // Advisory subscriptions start again, with the advisories of the existing objects.
 func (s *subscription) resumable() bool {
-	return s.conn.resumable() && (s.spec.ID != "" || s.conn.relayed()) && s.spec.Via == "" && !s.readsAdvisories()
+	if s.spec.Via != "" || s.readsAdvisories() {
+		return false
+	}
+	keepsID := s.spec.ID != "" || s.conn.relayed() // an edge repeats a generated id
+	return keepsID && s.conn.resumable()
 }
+
+// detaches reports whether a planned disconnect keeps a non-durable topic subscription for its client.
+func (s *subscription) detaches() bool { return s.conn.returns() && s.resumable() }
 
 func (s *subscription) readsAdvisories() bool { return broker.IsAdvisory(s.spec.Destination) }
 
@@ -128,8 +135,11 @@ func (s *subscription) endWithConn() {
 		return
 	}
 	s.noteUnacknowledged()
-	if box := s.topicMailbox(); box != nil && !s.detach() && c.master.handover.begun.Load() && !s.readsAdvisories() {
-		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
+	if box := s.topicMailbox(); box != nil {
+		detached := s.detach()
+		if !detached && c.master.handover.begun.Load() && !s.readsAdvisories() {
+			box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
+		}
 	}
 	s.end(queue.Seen)
 }
@@ -137,7 +147,7 @@ func (s *subscription) endWithConn() {
 // detach moves the topics and the mailbox of a subscription to a detached subscription. It reports
 // whether it did.
 func (s *subscription) detach() bool {
-	if !s.conn.returns() || !s.resumable() {
+	if !s.detaches() {
 		return false
 	}
 	c, ms := s.conn, s.conn.master
@@ -219,10 +229,15 @@ func (c *localConn) detachedLocked(spec *broker.Spec) *subscription {
 		return nil
 	}
 	old := d.subs[spec.ID]
-	if old == nil || old.spec.Destination != spec.Destination || old.spec.Selector != spec.Selector || old.spec.NoLocal != spec.NoLocal || !c.mayReadTopicsOf(old) {
+	if old == nil || !selectsAlike(&old.spec, spec) || !c.mayReadTopicsOf(old) {
 		return nil
 	}
 	return old
+}
+
+// selectsAlike reports whether two subscriptions of one client receive the same messages.
+func selectsAlike(a, b *broker.Spec) bool {
+	return a.Destination == b.Destination && a.Selector == b.Selector && a.NoLocal == b.NoLocal
 }
 
 // continuesDetached reports whether a new consumer replaces a detached one. No limit refuses it, because its backlog would be lost.
@@ -343,38 +358,11 @@ func (ds *detached) run() {
 	}
 }
 
-// expire deletes the objects of the clients whose grace period has ended, and reports whether detached clients
-// remain. Until then, flow control bounds their backlog. If the spill overruns nevertheless (see abortAtOverrun), it also
-// deletes the largest backlogs down to twice Limits.Handover, unless a handover has begun.
+// expire deletes the objects of the clients that endedLocked returns, and reports whether detached clients remain.
 func (ds *detached) expire(now time.Time) (more bool) {
-	ms := ds.master
-	reg, overrun := &ms.registry, ms.usage.spillOverrun() != nil
+	reg, overrun := &ds.master.registry, ds.master.usage.spillOverrun() != nil
 	reg.mu.Lock()
-	var ended []*detachedClient
-	var total int64
-	sizes := map[*detachedClient]int64{}
-	for _, d := range ds.clients {
-		if ms.handover.sealed.Load() {
-			break // the objects are being exported
-		}
-		period := ms.cfg.Limits.Reconnect
-		if d.conn.Info().ID == unknownOwner {
-			period = ms.cfg.TempGrace
-		}
-		if (now.Before(d.until) || !d.until.IsZero() && ms.edgeGate.openFor(now) < period) && len(d.temps)+len(d.subs)+len(d.parked) > 0 {
-			sizes[d] = d.bytesLocked()
-			total += sizes[d]
-		} else {
-			ended = append(ended, d)
-		}
-	}
-	if limit := 2*max(ms.cfg.Limits.Handover, ms.share(limits.HandoverMemory)) + ms.handover.imported.Load(); overrun && total > limit && !ms.handover.begun.Load() {
-		for _, d := range slices.SortedFunc(maps.Keys(sizes), func(a, b *detachedClient) int { return cmp.Compare(sizes[b], sizes[a]) }) {
-			if total > limit {
-				ended, total = append(ended, d), total-sizes[d]
-			}
-		}
-	}
+	ended := ds.endedLocked(now, overrun)
 	temps := map[message.Destination]any{}
 	for _, d := range ended {
 		delete(ds.clients, d.conn.Info().ID)
@@ -397,9 +385,49 @@ func (ds *detached) expire(now time.Time) (more bool) {
 		d.conn.Cancel()
 	}
 	for dest, temp := range temps {
-		ms.releaseTemp(dest, temp, ledger.NotResumed)
+		ds.master.releaseTemp(dest, temp, ledger.NotResumed)
 	}
 	return more
+}
+
+// endedLocked returns the clients whose grace period has ended, or that have no objects left. Until then, flow control
+// bounds their backlog. If the spill overruns nevertheless (see abortAtOverrun), the result also has the clients with the
+// largest backlogs, down to twice Limits.Handover, unless a handover has begun.
+func (ds *detached) endedLocked(now time.Time, overrun bool) (ended []*detachedClient) {
+	ms := ds.master
+	if ms.handover.sealed.Load() {
+		return nil // the objects are being exported
+	}
+	var total int64
+	sizes := map[*detachedClient]int64{}
+	for _, d := range ds.clients {
+		if d.inGrace(now) && len(d.temps)+len(d.subs)+len(d.parked) > 0 {
+			sizes[d] = d.bytesLocked()
+			total += sizes[d]
+		} else {
+			ended = append(ended, d)
+		}
+	}
+	if !overrun || ms.handover.begun.Load() {
+		return ended
+	}
+	limit := 2*max(ms.cfg.Limits.Handover, ms.share(limits.HandoverMemory)) + ms.handover.imported.Load()
+	for _, d := range slices.SortedFunc(maps.Keys(sizes), func(a, b *detachedClient) int { return cmp.Compare(sizes[b], sizes[a]) }) {
+		if total > limit {
+			ended, total = append(ended, d), total-sizes[d]
+		}
+	}
+	return ended
+}
+
+// inGrace reports whether the client may still return. The period does not begin before the gate has opened.
+func (d *detachedClient) inGrace(now time.Time) bool {
+	ms := d.conn.master
+	period := ms.cfg.Limits.Reconnect
+	if d.conn.Info().ID == unknownOwner {
+		period = ms.cfg.TempGrace
+	}
+	return now.Before(d.until) || !d.until.IsZero() && ms.edgeGate.openFor(now) < period
 }
 
 // bytesLocked returns the size of the client's pending messages, in memory and in the spill.

@@ -10,7 +10,7 @@ import (
 // master may have confirmed them, so it exports them even beyond Limits.Handover. It limits their size
 // only by means that lose nothing. The zero value belongs to a handover whose loss was accepted.
 type handoverGrowth struct {
-	exportLimit atomic.Int64 // replaces master.handoverLimit
+	exportLimit atomic.Int64 // replaces handoverProgress.limit
 	left        atomic.Int64 // bytes until tooLarge reports true
 	relayed     atomic.Int64 // bytes of the relayed sends, counted before they arrive
 	committed   atomic.Int64 // likewise, of the prepared branches
@@ -26,14 +26,6 @@ func (h *handoverProgress) expectGrowth(size int64) {
 	}
 	h.growth.left.Store(max(min(limit, size)-h.volatileBytes(), 0) / 2)
 	h.growth.exportLimit.Store(limit + pending)
-}
-
-// volatileBytes returns the size of the messages that Broker.VolatileMessages counts.
-func (h *handoverProgress) volatileBytes() (size int64) {
-	for _, box := range h.volatileMailboxes() {
-		size += box.stats.volatileBytes.Load()
-	}
-	return size
 }
 
 // countGrowth counts a volatile message that has entered a mailbox.

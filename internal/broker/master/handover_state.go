@@ -244,7 +244,7 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 		}
 	}
 	var doomed int64 // the next master discards them with their connection
-	if x.master.losesBacklog(box, (*localConn).endsAtTransfer) {
+	if x.master.handover.losesBacklog(box, (*localConn).endsAtTransfer) {
 		doomed = min(int64(passed), max(box.undeliveredVolatile(), 0))
 	}
 	if c, rc := box.fragileOwner(); rc != nil && c.edgeLost() { // even a delivered message may not have reached the client

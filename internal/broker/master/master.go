@@ -104,7 +104,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.retained.init(ms)
 	ms.detached.init(ms)
 	ms.wills.init(ms)
-	ms.edgeGate.init(cfg.Gated)
+	ms.edgeGate.init(ms)
 	ms.registry.load(ms)
 	ms.branches.recoverAll()
 	for _, s := range ms.shards {

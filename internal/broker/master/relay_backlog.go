@@ -11,7 +11,7 @@ import (
 // endingMailboxes returns the mailboxes that a planned disconnect of c would delete.
 func (c *localConn) endingMailboxes() (all []*mailbox) {
 	for _, s := range c.subscriptions() {
-		if box := s.topicMailbox(); box != nil && !s.readsAdvisories() && !(c.returns() && s.resumable()) {
+		if box := s.topicMailbox(); box != nil && !s.readsAdvisories() && !s.detaches() {
 			all = append(all, box)
 		}
 	}
@@ -69,7 +69,10 @@ func (rl *relay) backlog(wait time.Duration) (int64, error) {
 				delete(goals, box)
 			}
 		}
-		if total == 0 || !time.Now().Before(end) || rl.frozen.Load() || timing.Sleep(rl.ctx, freezeGrace) != nil {
+		if total == 0 || !time.Now().Before(end) || rl.frozen.Load() {
+			return total, nil
+		}
+		if timing.Sleep(rl.ctx, freezeGrace) != nil {
 			return total, nil
 		}
 	}

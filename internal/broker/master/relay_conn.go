@@ -31,7 +31,7 @@ type relayConn struct {
 	login    relaywire.Login
 	leaving  atomic.Bool // the edge has sent Close
 	exposed  atomic.Bool // see exposure
-	replaced bool        // see replacedConn; rl.replacing guards it
+	replaced bool        // see relaywire.ReplacedConn; rl.replacing guards it
 	drained  chan bool   // receives the edge's response to relaywire.NoticeDrain
 
 	mu      sync.Mutex

@@ -12,7 +12,7 @@ const maxLastLogins = 1 << 15
 
 // lastLogins remembers the last connection of each connection id and client id. An edge that was
 // cut off cannot know whether its client has continued elsewhere, and the later connection may already have ended.
-// The lock of master.conns guards it.
+// The lock of the connTable guards it.
 type lastLogins struct{ newer, older map[uint64]edgeConnID }
 
 type edgeConnID struct {
@@ -53,20 +53,22 @@ func (l *lastLogins) add(c *localConn) {
 	}
 }
 
-// hasSuccessor reports whether another connection was the last to log in with a former id of a salvaged one.
-func (c *localConn) hasSuccessor() bool {
-	conns := &c.master.conns
-	conns.Lock()
-	defer conns.Unlock()
+// hasSuccessor reports whether another connection was the last to log in with a former id of the salvaged connection c.
+func (t *connTable) hasSuccessor(c *localConn) bool {
+	t.Lock()
+	defer t.Unlock()
 	own := edgeConnID{c.Info().Node, c.Outlet.(*relayConn).number}
-	for _, open := range []*localConn{conns.ids[c.formerID], conns.clients[clientKey{id: c.formerClient}]} {
-		if open != nil && open.isClient() && !open.edgeLost() && open.Info().Node != own.node && c.mayReplace(open) { // it may have left the table
+	for _, open := range []*localConn{t.ids[c.formerID], t.clients[clientKey{id: c.formerClient}]} {
+		if open == nil || !open.isClient() || open.edgeLost() {
+			continue
+		}
+		if open.Info().Node != own.node && c.mayReplace(open) { // it may have left lastLogins
 			return true
 		}
 	}
 	for _, id := range []string{c.formerID, c.formerClient} {
 		key := c.loginKey(id)
-		if last := cmp.Or(conns.last.newer[key], conns.last.older[key], own); last.node != own.node || last.number > own.number {
+		if last := cmp.Or(t.last.newer[key], t.last.older[key], own); last.node != own.node || last.number > own.number {
 			return true
 		}
 	}

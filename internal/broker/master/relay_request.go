@@ -26,7 +26,7 @@ func (q *relayRequest) execute() {
 		q.call()
 	case q.onLine == nil:
 		q.refuse(broker.ErrConnectionClosed)
-	case q.inTx == nil && (q.Tx != 0 || q.Kind == relaywire.RequestCommit || q.Kind == relaywire.RequestRollback || q.Kind == relaywire.RequestFail):
+	case q.inTx == nil && q.needsTx():
 		q.refuse(q.missing("transaction"))
 	case q.Kind == relaywire.RequestSend:
 		q.send()
@@ -57,6 +57,15 @@ func (q *relayRequest) execute() {
 	default:
 		q.executeOnSub(q.onSub.sub)
 	}
+}
+
+// needsTx reports whether the request names a transaction, or should name one.
+func (q *relayRequest) needsTx() bool {
+	switch q.Kind {
+	case relaywire.RequestCommit, relaywire.RequestRollback, relaywire.RequestFail:
+		return true
+	}
+	return q.Tx != 0
 }
 
 func (q *relayRequest) executeOnSub(s *subscription) {
@@ -181,7 +190,7 @@ func (q *relayRequest) startSend(c *localConn, tx *transaction) error {
 		if q.Has(relaywire.FlagWorker) {
 			c.worker.Store(true)
 		}
-		return c.SendFrom(broker.Producer(q.Producer), q.Message, tx, q.done)
+		return c.SendFrom(q.Producer, q.Message, tx, q.done)
 	case q.onSub == nil:
 		return q.missing("subscription")
 	}
@@ -218,12 +227,13 @@ func (q *relayRequest) settle(s *subscription) {
 	}
 	o := newAckOp("settle", q.done)
 	tx := q.transaction()
-	stored, found := 0, len(q.IDs)
+	found := len(q.IDs)
 	if tx != nil {
+		var stored int
 		stored, found = s.countNamed(q.IDs, tx)
-	}
-	if tx != nil && (stored < int(q.Args[1]) || found == 0 && s.isClosed()) {
-		tx.Fail(s.spec.NotOutstanding(o.name)) // another consumer may have received the message
+		if stored < int(q.Args[1]) || found == 0 && s.isClosed() {
+			tx.Fail(s.spec.NotOutstanding(o.name)) // another consumer may have received the message
+		}
 	}
 	if found == 0 {
 		s.conn.submit(o)
@@ -283,5 +293,5 @@ func (q *relayRequest) consumeWithNote() {
 	if q.onSub != nil {
 		s = q.onSub.sub
 	}
-	q.onLine.conn.consumeWithNote(s, broker.Span{q.IDs[0], q.IDs[len(q.IDs)-1], q.IDs}, string(q.Value), q.done)
+	q.onLine.conn.consumeWithNote(s, broker.Span{First: q.IDs[0], Last: q.IDs[len(q.IDs)-1], Only: q.IDs}, string(q.Value), q.done)
 }

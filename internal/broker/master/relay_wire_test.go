@@ -20,7 +20,7 @@ func sampleRequests() []relaywire.Request {
 	}
 	all := []relaywire.Request{
 		call("Connect", 0, relaywire.Login{ClientID: "id"}), call("Subscribe", 1, broker.Spec{Destination: m.Destination}),
-		{Kind: relaywire.RequestSend, Flags: relaywire.FlagOrdered | relaywire.FlagTracked, Message: m, Producer: relaywire.Producer{Name: "p", Sequence: 1}},
+		{Kind: relaywire.RequestSend, Flags: relaywire.FlagOrdered | relaywire.FlagTracked, Message: m, Producer: broker.Producer{Name: "p", Sequence: 1}},
 		{Kind: relaywire.RequestSend, Flags: relaywire.FlagOrdered, Message: m, Tx: 2},
 		{Kind: relaywire.RequestSettle, Sub: 1, Tx: 2, IDs: []uint64{1, 3}}, {Kind: relaywire.RequestWithdraw, Sub: 1, IDs: []uint64{1}}, {Kind: relaywire.RequestCommit, Tx: 2},
 		{Kind: relaywire.RequestFail, Tx: 4, Value: relaywire.Encode(relaywire.ToError(broker.ErrTorn))}, {Kind: relaywire.RequestRollback, Tx: 4},

@@ -59,7 +59,7 @@ func (c *localConn) answerStatistics(request *message.Message, done func(error))
 		if c.master.broker.ResetsStatistics(request) {
 			c.master.broker.ResetStatistics(message.Destination{})
 		}
-		err = c.replyWithStatistics(request, c.master.brokerFields())
+		err = c.replyWithStatistics(request, c.master.broker.brokerFields())
 	}
 	if err == nil {
 		c.submit(&op{name: "send", done: done})
@@ -110,7 +110,7 @@ func (c *localConn) replyForDestinations(request *message.Message) error {
 		}
 	}
 	_, withTimestamp := request.Property(propFirstTimestamp)
-	for _, s := range c.master.matchingDestinations(patterns) {
+	for _, s := range c.master.broker.matchingDestinations(patterns) {
 		if !slices.Contains(patterns, s.Destination) && c.may(access.Read, s.Destination) != nil {
 			continue // a wildcard must not reveal the names of unreadable destinations
 		}
@@ -134,14 +134,14 @@ func (c *localConn) replyForDestinations(request *message.Message) error {
 // matchingDestinations returns the statistics of the destinations that match any of the patterns. A
 // single name without wildcards is looked up directly, because monitoring programs poll such names
 // and a broker may have 100,000 queues.
-func (ms *master) matchingDestinations(patterns []message.Destination) (all []DestinationStats) {
+func (b *Broker) matchingDestinations(patterns []message.Destination) (all []DestinationStats) {
 	if len(patterns) == 1 && !wildcard.IsPattern(patterns[0].Name) {
-		if s, ok := ms.broker.Destination(patterns[0]); ok {
+		if s, ok := b.Destination(patterns[0]); ok {
 			all = append(all, s)
 		}
 		return all
 	}
-	ms.broker.Walk(func(f *Found) bool {
+	b.Walk(func(f *Found) bool {
 		d := f.Destination()
 		if !f.Durable() && slices.ContainsFunc(patterns, func(p message.Destination) bool { return p.Kind == d.Kind && wildcard.Match(p.Name, d.Name) }) {
 			all = append(all, f.Stats())
@@ -201,10 +201,10 @@ func destinationFields(s *DestinationStats) []message.Property {
 	return appendUsageFields(fields, "memory", s.Memory, int64(s.Policy.PendingBytes))
 }
 
-func (ms *master) brokerFields() []message.Property {
-	usage := ms.broker.Usage()
+func (b *Broker) brokerFields() []message.Property {
+	usage := b.Usage()
 	total := DestinationStats{Pending: usage.Stored}
-	ms.broker.Walk(func(f *Found) bool {
+	b.Walk(func(f *Found) bool {
 		s := f.Counted()
 		total.Pending += s.Pending
 		total.InFlight += s.InFlight
@@ -223,13 +223,13 @@ func (ms *master) brokerFields() []message.Property {
 	fields := appendUsageFields(counterFields(&total), "memory", usage.Memory, usage.MemoryLimit)
 	fields = appendUsageFields(fields, "store", usage.Store, usage.StoreLimit)
 	fields = appendUsageFields(fields, "temp", usage.Temp, usage.TempLimit)
-	plugin := &ms.cfg.Statistics
+	plugin := &b.cfg.Statistics
 	return append(fields, []message.Property{
-		{Name: "openwire", Value: ms.cfg.URL},
+		{Name: "openwire", Value: b.cfg.URL},
 		{Name: "stomp", Value: plugin.STOMP},
 		{Name: "ssl", Value: plugin.SSL},
 		{Name: "stomp+ssl", Value: plugin.STOMPSSL},
-		{Name: "vm", Value: "vm://" + ms.cfg.Name},
+		{Name: "vm", Value: "vm://" + b.cfg.Name},
 		{Name: "dataDirectory", Value: plugin.DataDirectory},
 	}...)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -25,19 +26,8 @@ type Request struct {
 	Text   string    // the cause of a settlement, or the method of a call
 	Value  []byte    // a CBOR value
 
-	Producer Producer
+	Producer broker.Producer
 	Message  *message.Message
-}
-
-// A Producer identifies a message for duplicate detection.
-type Producer struct {
-	Name      string
-	Sequence  uint64
-	New       bool
-	ID        string
-	Forwarded bool
-	Follows   bool
-	NoReply   bool
 }
 
 // A RequestKind selects the operation of a Request.
@@ -151,7 +141,7 @@ func (q *Request) Decode(payload []byte, keep func([]byte) []byte) (err error) {
 		}
 	}
 	if q.Kind == RequestSend {
-		q.Producer = Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(),
+		q.Producer = broker.Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(),
 			New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows), NoReply: q.Has(FlagNoReply)}
 		q.Message, err = readMessage(r, keep)
 	}
