@@ -90,7 +90,7 @@ func (r *backlogReader) open() error {
 	r.cursors = nil
 	for _, from := range r.from {
 		for lane := store.Lane(0); lane <= topPriority; lane++ {
-			page, err := r.master.cfg.Store.Load(from.id, store.Pos{Lane: lane, Seq: r.read[sourceLane{from, lane}]}, 1, 1)
+			page, err := from.walk().seek(store.Pos{Lane: lane, Seq: r.read[sourceLane{from, lane}]}).page(1, 1)
 			if err != nil {
 				return err
 			}
@@ -117,7 +117,7 @@ func (r *backlogReader) advance() (err error) {
 	at := c.page[0].Pos
 	if c.page = c.page[1:]; len(c.page) == 0 {
 		n := len(r.cursors)
-		if c.page, err = r.master.cfg.Store.Load(c.from.id, at, max(backfillMessages/n, 1), max(backfillBytes/n, 1)); err != nil {
+		if c.page, err = c.from.walk().seek(at).page(max(backfillMessages/n, 1), max(backfillBytes/n, 1)); err != nil {
 			return err
 		}
 	}
@@ -258,7 +258,7 @@ func (r *backlogReader) holds(c *cursor, st *store.Stored) (_ bool, err error) {
 			c.headers[backfillDigest(page[0].Header)] = true
 			at := page[0].Pos
 			if page = page[1:]; len(page) == 0 {
-				page, err = r.master.cfg.Store.Load(c.from.id, at, len(c.headers), backfillBytes)
+				page, err = c.from.walk().seek(at).page(len(c.headers), backfillBytes)
 			}
 		}
 	}

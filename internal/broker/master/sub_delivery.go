@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A delivery is a Delivery at the master.
@@ -131,9 +130,9 @@ func (s *subscription) Prefetched() (queue, first, last uint64, err error) {
 	if box == nil {
 		return 0, 0, 0, &broker.Error{Kind: broker.KindNotMaster, Op: "read a subscription", Detail: "the subscription is closed"}
 	}
-	var after store.Pos
+	w := box.walk()
 	for left := s.spec.Prefetch; left > 0; {
-		list, err := s.conn.master.cfg.Store.Load(box.id, after, left, 1<<20)
+		list, err := w.page(left, 1<<20)
 		if err != nil {
 			return 0, 0, 0, storeError("read a subscription", err)
 		}
@@ -146,17 +145,15 @@ func (s *subscription) Prefetched() (queue, first, last uint64, err error) {
 				first = seq
 			}
 		}
-		after, left = list[len(list)-1].Pos, left-len(list)
+		left -= len(list)
 	}
-	for lane := after.Lane + 1; first != 0 && box.hasPriorityLanes() && lane <= topPriority; lane++ {
-		head, err := s.conn.master.cfg.Store.Load(box.id, store.Pos{Lane: lane}, 1, 1)
-		if err != nil {
-			return 0, 0, 0, storeError("read a subscription", err)
+	if first != 0 && box.hasPriorityLanes() {
+		for head, err := range w.laneHeads(w.after.Lane + 1) {
+			if err != nil {
+				return 0, 0, 0, storeError("read a subscription", err)
+			}
+			first = min(first, uint64(head.Seq))
 		}
-		if len(head) == 0 {
-			break
-		}
-		first, lane = min(first, uint64(head[0].Seq)), head[0].Lane
 	}
 	return uint64(box.id), first, last, nil
 }

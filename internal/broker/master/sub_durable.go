@@ -446,18 +446,30 @@ func (c *localConn) checkDrained(op string, box *mailbox) error {
 	if err := c.awaitRequests(); err != nil {
 		return err
 	}
-	remains := box.hasPrepared()
-	for lane := store.Lane(0); lane <= topPriority && !remains; lane++ {
-		page, err := c.master.cfg.Store.Load(box.id, store.Pos{Lane: lane}, 1, 1)
-		if err != nil {
-			return storeError(op, err)
-		}
-		remains = len(page) > 0 && uint64(page[0].Seq) < next
+	remains, err := box.hasMessageBefore(next)
+	if err != nil {
+		return storeError(op, err)
 	}
 	if remains || !box.retryGate.close() {
 		return broker.Errorf(broker.KindInUse, op, "subscription %s has messages that cannot be delivered yet", broker.Clip(box.durable.Name))
 	}
 	return nil
+}
+
+// hasMessageBefore reports whether the mailbox has a stored message with a lower Seq, or a prepared one.
+func (b *mailbox) hasMessageBefore(seq uint64) (bool, error) {
+	if b.hasPrepared() {
+		return true, nil
+	}
+	for head, err := range b.walk().laneHeads(0) {
+		if err != nil {
+			return false, err
+		}
+		if uint64(head.Seq) < seq {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // conflicting returns the subscription that prevents the creation of want, or nil. A shared

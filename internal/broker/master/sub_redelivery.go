@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // delayPrefix starts the key of a redelivery delay record.
@@ -83,9 +84,8 @@ func (ret *retainedStore) pruneDelays() {
 		if !ok || seq == 0 {
 			continue
 		}
-		at := queue.Place{Lane: uint8(lane), Seq: seq}
-		list, err := ret.master.cfg.Store.Load(rec.queue, posBefore(at), 1, 1)
-		if err == nil && (len(list) == 0 || list[0].Pos != storePos(at)) {
+		st, err := walkQueue(ret.master.cfg.Store, rec.queue).at(store.Pos{Lane: store.Lane(lane), Seq: store.Seq(seq)})
+		if err == nil && st == nil {
 			ret.state.set(rec.queue, rec.key, "")
 		}
 	}

@@ -105,23 +105,8 @@ func (ret *retainedStore) load() {
 	ret.master.wg.Go(ret.selectors.run)
 	ret.master.wg.Go(ret.pruneDelays)
 	ret.master.wg.Go(ret.master.pruneEndedBranches)
-	failed := sync.OnceFunc(func() { close(ret.failed) })
-	for after := (store.Pos{}); ret.box != nil && ret.master.ctx.Err() == nil; {
-		list := ret.loadPage(after, failed)
-		if len(list) == 0 {
-			break
-		}
-		for i := range list {
-			m, err := message.DecodeHeader(list[i].Header)
-			if err != nil {
-				ret.master.logFailure(err, "Cannot decode a retained message")
-				continue
-			}
-			if !ret.state.load(m, list[i].Pos) {
-				ret.arrived(m, list[i].Pos, list[i].BodySize)
-			}
-		}
-		after = list[len(list)-1].Pos
+	if ret.box != nil {
+		ret.loadRecords()
 	}
 	if err := ret.reviseSessions(); err != nil {
 		ret.master.logFailure(err, "Cannot adapt the MQTT sessions to the restored store")
@@ -167,11 +152,32 @@ const (
 	exportPatience = 20 * time.Second // longer than a handover, unless an unforced export is slow
 )
 
+// loadRecords indexes the stored records, until the last one or the end of the term.
+func (ret *retainedStore) loadRecords() {
+	failed := sync.OnceFunc(func() { close(ret.failed) })
+	for w := ret.box.walk(); ; {
+		list := ret.loadPage(w, failed)
+		if len(list) == 0 {
+			return
+		}
+		for i := range list {
+			m, err := message.DecodeHeader(list[i].Header)
+			if err != nil {
+				ret.master.logFailure(err, "Cannot decode a retained message")
+				continue
+			}
+			if !ret.state.load(m, list[i].Pos) {
+				ret.arrived(m, list[i].Pos, list[i].BodySize)
+			}
+		}
+	}
+}
+
 // loadPage repeats a failed read until the term ends, because routes and permissions depend on the notes.
-func (ret *retainedStore) loadPage(after store.Pos, failed func()) []store.Stored {
+func (ret *retainedStore) loadPage(w *walk, failed func()) []store.Stored {
 	ms := ret.master
 	for served := time.Now(); ms.ctx.Err() == nil; {
-		list, err := ms.cfg.Store.Load(ret.box.id, after, 1000, 1<<20)
+		list, err := w.page(1000, 1<<20)
 		if err == nil {
 			return list
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math"
 	"slices"
 	"strings"
 
@@ -113,23 +112,22 @@ func (ret *retainedStore) read(ctx context.Context, topic string, maxBody int) (
 		if e == nil || e.cleared {
 			return nil, store.Pos{}, nil
 		}
-		st := ret.master.cfg.Store
-		list, err := st.Load(ret.box.id, store.Pos{Lane: e.pos.Lane, Seq: e.pos.Seq - 1}, 1, math.MaxInt)
+		st, err := ret.box.walk().at(e.pos)
 		if err != nil {
 			return nil, e.pos, storeError("read a retained message", err)
 		}
-		if len(list) == 0 || list[0].Pos != e.pos {
-			if _, err := st.Body(ret.box.id, &store.Stored{Pos: e.pos}); errors.Is(err, store.ErrLost) {
+		if st == nil {
+			if _, err := ret.master.cfg.Store.Body(ret.box.id, &store.Stored{Pos: e.pos}); errors.Is(err, store.ErrLost) {
 				return nil, store.Pos{}, nil
 			}
 			continue // a newer message has replaced it
 		}
-		if maxBody != relaywire.AnyBody && list[0].BodySize > maxBody {
+		if maxBody != relaywire.AnyBody && st.BodySize > maxBody {
 			return nil, e.pos, errLargeBody
 		}
-		m, err := message.DecodeHeader(list[0].Header)
+		m, err := message.DecodeHeader(st.Header)
 		if err == nil {
-			m.Body, err = ret.box.sharedBody(ctx, &list[0])
+			m.Body, err = ret.box.sharedBody(ctx, st)
 		}
 		if errors.Is(err, budget.ErrCanceled) {
 			return nil, e.pos, broker.ErrConnectionClosed
