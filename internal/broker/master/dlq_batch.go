@@ -31,20 +31,6 @@ func moveBatchFull(batch *store.Batch, moves, bodies int) bool {
 	return moves >= moveBatchMessages || batch.Size() >= moveBatchBytes || bodies >= moveBatchBodyBytes
 }
 
-// A dlqTarget is the destination of a dead letter: a queue, or the durable and non-durable
-// subscriptions of a topic.
-type dlqTarget struct {
-	boxes []*mailbox
-	topic *topic
-	epoch *routeEpoch // the epoch in which boxes was found
-
-	route     *route   // route of a composite destination, until dlqMove.forward applies it
-	forwarded []*topic // further topics on that route
-
-	mirrors      []*mailbox // those of boxes to which only mirrors lead
-	mirrorTopics []*topic   // likewise for forwarded
-}
-
 // A dlqMove is a pending move of one message: to a dead letter queue, into or out of the bin, or to
 // a destination that an operator chose.
 type dlqMove struct {
@@ -88,13 +74,6 @@ type dlqMoves struct {
 	binning  map[*mailbox][]dlqMove              // moves that wait for their bin entry, in order
 	creating map[message.Destination]*pendingDLQ // dead letter queues that are being created
 	failed   int                                 // number of creations that failed and will be retried
-}
-
-// A pendingDLQ is a dead letter queue that is being created.
-type pendingDLQ struct {
-	waiting []dlqMove
-	failed  bool // the creation will be retried
-	logged  bool // the failure was logged
 }
 
 // add queues a move. A move that needs no log entry takes effect at once.
@@ -599,85 +578,4 @@ func (s *shard) load(q request) {
 		return
 	}
 	s.loader.inbox.post(q)
-}
-
-// resolveDLQ finds the target of a dead letter and queues its move: at once if the destination
-// exists, and otherwise after its creation.
-func (s *shard) resolveDLQ(b dlqMove) {
-	d := b.letter.Destination
-	if pending := s.moves.creating[d]; pending != nil {
-		pending.waiting = append(pending.waiting, b) // preserves the order of the moves
-		return
-	}
-	if g, ok := s.master.deadLetters.lookupTarget(d); ok {
-		s.addResolved(b, g)
-		return
-	}
-	pending := &pendingDLQ{waiting: []dlqMove{b}}
-	put(&s.moves.creating, d, pending)
-	s.createDLQ(d, pending)
-}
-
-// createDLQ creates a dead letter destination and resolves its targets, in the background.
-func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
-	ms, first := s.master, pending.waiting[0].letter
-	pending.failed = false
-	ms.wg.Go(func() {
-		g, err := ms.deadLetters.createTarget(first)
-		s.inbox.post(event{kind: evFunc, call: func() {
-			if err != nil {
-				if !pending.logged {
-					ms.logFailure(err, "Cannot create the dead letter queue; retrying", "queue", d.Name)
-				}
-				pending.failed, pending.logged = true, true
-				s.moves.failed++
-				return
-			}
-			delete(s.moves.creating, d)
-			for _, b := range pending.waiting {
-				if s.moves.creating[d] != nil || g.route != nil && g.route.lacksTargetFor(b.letter, nil) {
-					s.resolveDLQ(b) // this letter or an earlier one needs a further target
-				} else {
-					s.addResolved(b, g)
-				}
-			}
-			s.moves.propose(s)
-		}})
-	})
-}
-
-// retryCreateDLQs retries the failed creations of dead letter queues.
-func (s *shard) retryCreateDLQs() {
-	if s.moves.failed == 0 {
-		return
-	}
-	s.moves.failed = 0
-	for d, pending := range s.moves.creating {
-		if pending.failed {
-			s.createDLQ(d, pending)
-		}
-	}
-}
-
-// lookupTarget returns the target for the dead letter destination d. It reports false if resolving the
-// target would block.
-func (dl *deadLetterRouter) lookupTarget(d message.Destination) (dlqTarget, bool) {
-	ms := dl.master
-	rules := ms.rules()
-	if rules.routesDeadLetters(d) {
-		return dlqTarget{}, false
-	}
-	if d.Kind.IsTopic() {
-		t, err := ms.registry.topic(createDLQOp, d)
-		if err != nil || rules.declaring() {
-			return dlqTarget{}, false
-		}
-		return dlqTarget{epoch: ms.registry.epoch.Load(), boxes: rules.deadLetterTargets(d.Name), topic: t}, true
-	}
-	ms.registry.mu.RLock()
-	defer ms.registry.mu.RUnlock()
-	if q := ms.registry.queues[d.Name]; q != nil && q.base.Load() != unknownLane {
-		return dlqTarget{boxes: []*mailbox{q}}, true
-	}
-	return dlqTarget{}, false
 }
