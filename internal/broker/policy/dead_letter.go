@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/queue"
@@ -37,8 +36,13 @@ type DeadLetter struct {
 
 // Discards reports whether p discards an undeliverable message.
 func (p *DeadLetter) Discards(volatile bool, cause queue.Cause) bool {
-	return p.Kind == DeadLetterDiscard || volatile && !p.ProcessNonPersistent ||
-		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
+	switch {
+	case p.Kind == DeadLetterDiscard, volatile && !p.ProcessNonPersistent:
+		return true
+	case cause == queue.Expired:
+		return !p.ProcessExpired
+	}
+	return !p.ProcessFailed
 }
 
 // KeepsLonger reports whether p keeps the dead letter of a topic longer than other does. A dead letter topic may have
@@ -51,13 +55,15 @@ func (p *DeadLetter) KeepsLonger(other *DeadLetter) bool {
 	return other.Expiration > 0 && (p.Expiration <= 0 || p.Expiration > other.Expiration)
 }
 
+// Uses reports whether p can send dead letters to d.
 func (p *DeadLetter) Uses(d message.Destination) bool {
 	switch topic := d.Kind.IsTopic(); p.Kind {
 	case DeadLetterDiscard:
 		return false
 	case DeadLetterIndividual:
-		return p.TopicForQueues == topic && hasAffixes(d.Name, p.QueuePrefix, p.QueueSuffix) ||
-			p.TopicForTopics == topic && hasAffixes(d.Name, p.TopicPrefix, p.TopicSuffix)
+		forQueue := p.TopicForQueues == topic && hasAffixes(d.Name, p.QueuePrefix, p.QueueSuffix)
+		forTopic := p.TopicForTopics == topic && hasAffixes(d.Name, p.TopicPrefix, p.TopicSuffix)
+		return forQueue || forTopic
 	}
 	return d == message.Destination{Kind: message.Queue, Name: p.Queue}
 }
@@ -65,8 +71,8 @@ func (p *DeadLetter) Uses(d message.Destination) bool {
 // hasAffixes reports whether name has the prefix and the suffix. At least one of the two must be
 // non-empty.
 func hasAffixes(name, prefix, suffix string) bool {
-	return prefix+suffix != "" && len(name) > len(prefix)+len(suffix) &&
-		strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
+	_, ok := trimAffixes(name, prefix, suffix)
+	return ok && (prefix != "" || suffix != "")
 }
 
 // DestroysOverflow reports whether the messages that OverflowDropOldest drops from d have no dead letter queue.

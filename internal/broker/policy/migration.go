@@ -11,5 +11,6 @@ import (
 // consumers, bridges, policy entries, composite queues and a forced delivery mode therefore do not apply to them.
 func IsMigrationQueue(d message.Destination) bool {
 	rest, ok := strings.CutPrefix(d.Name, "Quorate.Migration")
-	return ok && d.Kind == message.Queue && (rest == "" || rest[0] == '.')
+	wholeElement := rest == "" || rest[0] == '.'
+	return ok && wholeElement && d.Kind == message.Queue
 }

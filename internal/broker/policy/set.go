@@ -179,7 +179,8 @@ func (r *Redelivery) replace(p *Policy) {
 }
 
 func (x *Drop) takes(d message.Destination) bool {
-	if x.All || x.TempQueues && d.Kind == message.TempQueue || x.TempTopics && d.Kind == message.TempTopic {
+	switch {
+	case x.All, x.TempQueues && d.Kind == message.TempQueue, x.TempTopics && d.Kind == message.TempTopic:
 		return true
 	}
 	for _, re := range x.Only {
@@ -193,7 +194,8 @@ func (x *Drop) takes(d message.Destination) bool {
 // Uniform reports whether the same policy applies to all destinations.
 func (ps *Set) Uniform() bool {
 	x := &ps.Drop
-	return len(ps.Entries) == 0 && len(ps.Redelivery) == 0 && !x.TempQueues && !x.TempTopics && len(x.Only) == 0
+	dropsSelectively := x.TempQueues || x.TempTopics || len(x.Only) > 0
+	return len(ps.Entries) == 0 && len(ps.Redelivery) == 0 && !dropsSelectively
 }
 
 // Any reports whether the policy of an entry satisfies f.

@@ -148,8 +148,11 @@ func (v *VirtualTopic) Feeds(queue string) bool {
 		consumer, topic, ok = wildcard.CutElements(queue, strings.Count(v.Prefix, "."))
 		ok = ok && wildcard.Match(strings.TrimSuffix(v.Prefix, "."), consumer)
 	}
-	if !ok || v.Prefix == "" && wildcard.IsPattern(queue) && !v.Consumes(queue) {
+	if !ok {
 		return false
+	}
+	if v.Prefix == "" && wildcard.IsPattern(queue) && !v.Consumes(queue) {
+		return false // without a prefix, the name must spell out the beginning of the topics
 	}
 	if wildcard.IsPattern(v.Postfix) {
 		if head, _, ok := wildcard.CutElements(topic, strings.Count(topic, ".")+1-strings.Count(v.Postfix, ".")); ok && wildcard.Reaches(v.Name, head) {

@@ -45,7 +45,8 @@ func (m *Machine) Seize(s *Seizure, n int) {
 // offloading notes a matching message that leaves memory after the step has read the offloaded ones.
 // The step cannot take it, and reports it as busy.
 func (s *Seizure) offloading(e *Entry) {
-	if s.at.Less(e.Place) && !s.end.Less(e.Place) && s.copies[e.Place] == nil && s.Match(e) {
+	inStep := s.at.Less(e.Place) && !s.end.Less(e.Place)
+	if inStep && s.copies[e.Place] == nil && s.Match(e) {
 		s.copies[e.Place] = &Entry{Place: e.Place}
 	}
 }

@@ -71,7 +71,8 @@ func (m *Machine) Adopt(claim Claim, c *Consumer) *Entry {
 		if g.owner != nil && g.owner != c && g.out == 0 { // the owner's messages would overtake this one
 			m.release(g)
 		}
-		if g.owner == nil && !claim.GroupsRestored && (only == nil || only == c) {
+		mayOwn := only == nil || only == c
+		if g.owner == nil && !claim.GroupsRestored && mayOwn {
 			m.own(g, c, nil)
 		}
 		if claim.FirstInGroup && g.owner == c {

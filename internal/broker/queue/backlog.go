@@ -30,6 +30,9 @@ type backlog struct {
 
 func (b *backlog) covers(p Place) bool { return b.complete || !b.frontier.Less(p) }
 
+// coversOrLoads reports whether a read has passed p, or may be passing it now.
+func (b *backlog) coversOrLoads(p Place) bool { return b.loading || b.covers(p) }
+
 // begin records the start of a read after the frontier.
 func (b *backlog) begin() { b.loading, b.missed = true, Place{} }
 

@@ -95,7 +95,13 @@ func (r *ByteBudget) Close() { r.closed.Store(true) }
 
 // Full reports whether deliveries must wait. A nil ByteBudget is never full.
 func (r *ByteBudget) Full() bool {
-	return r != nil && (r.full.Load() || r.paused.Load() || r.closed.Load() || r.shared != nil && r.shared.full.Load())
+	if r == nil {
+		return false
+	}
+	if r.full.Load() || r.paused.Load() || r.closed.Load() {
+		return true
+	}
+	return r.shared != nil && r.shared.full.Load()
 }
 
 // Wake resumes deliveries to c after its byte budget was full.

@@ -193,13 +193,17 @@ func (m *Machine) Close() {
 // Dry reports whether the last Dispatch established that no message is available for c.
 func (m *Machine) Dry(c *Consumer) bool {
 	v := c.view
-	if o := m.cs.owner(); c.removed || m.paused || m.halted || o != nil && o != c {
+	if c.removed || m.paused || m.halted {
 		return true
+	}
+	if o := m.cs.owner(); o != nil && o != c {
+		return true // another consumer is exclusive
 	}
 	if v.active || m.reloading || len(c.parked) > 0 {
 		return false
 	}
-	if m.stalled && !v.wantsMore && !v.noCredit && !m.loading(v) {
+	mayHaveMore := v.wantsMore || v.noCredit
+	if m.stalled && !mayHaveMore && !m.loading(v) {
 		return true // too many messages are parked, so the search for a deliverable message has stopped
 	}
 	for s := range m.source {

@@ -104,7 +104,8 @@ func (m *Machine) skip(v *view) {
 func (m *Machine) blocked(now int64) bool {
 	strict := m.limits.StrictOrder || m.cs.exclusive > 0
 	closed := m.gate.closed(m, now) // the gate's timer also runs while the queue is paused
-	return m.paused || closed || m.delayed > 0 && (strict || m.delayed >= m.limits.aside())
+	awaitsDelayed := m.delayed > 0 && (strict || m.delayed >= m.limits.aside())
+	return m.paused || closed || awaitsDelayed
 }
 
 // candidate returns the consumer to serve next and its view. Among the active views, this is the
@@ -126,7 +127,7 @@ func (m *Machine) candidate() (*view, *Consumer) {
 			m.removeActive(i)
 			continue
 		}
-		if bc == nil || c.Priority > bc.Priority || c.Priority == bc.Priority && c.served < bc.served {
+		if bc == nil || c.precedes(bc) {
 			bv, bc = v, c
 		}
 		i++
@@ -139,6 +140,11 @@ func (m *Machine) removeActive(i int) {
 	m.active = append(m.active[:i], m.active[i+1:]...)
 }
 
+// precedes reports whether c has a higher priority than other, or has the same and has waited longer.
+func (c *Consumer) precedes(other *Consumer) bool {
+	return c.Priority > other.Priority || c.Priority == other.Priority && c.served < other.served
+}
+
 // deactivate removes v, which has credit but found no message, from the active views until the next
 // event that affects it. If v has a selector, it then waits for a scan.
 func (m *Machine) deactivate(v *view) {
@@ -148,7 +154,8 @@ func (m *Machine) deactivate(v *view) {
 			break
 		}
 	}
-	v.wantsMore = !m.reloading && !v.blocked && (!m.stalled || m.parkedBeyondReach(v))
+	awaitsReload := m.reloading || v.blocked
+	v.wantsMore = !awaitsReload && (!m.stalled || m.parkedBeyondReach(v))
 	if v.match != nil {
 		m.awaitScans(v)
 	}

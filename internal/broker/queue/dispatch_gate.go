@@ -18,7 +18,8 @@ func (g *gate) closed(m *Machine, now int64) bool {
 	if g.since == 0 {
 		g.since = now
 	}
-	g.open = n > 0 && len(m.cs.all) >= n || wait > 0 && now >= g.since+wait
+	enough, timedOut := n > 0 && len(m.cs.all) >= n, wait > 0 && now >= g.since+wait
+	g.open = enough || timedOut
 	m.reportStarted(m.cs.all...)
 	return !g.open
 }

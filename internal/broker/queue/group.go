@@ -115,12 +115,13 @@ func (m *Machine) groupConsumer(v *view, c *Consumer, e *Entry, s *stuck, i int)
 	isNext := ahead && isAhead(e, g.parked) && g.delayed == 0
 	o := g.owner
 	forOwner := o != nil && (o.view.match == nil || o.view.match(e))
+	ownerDeclines := o != nil && !forOwner
 	switch {
-	case o != nil && !forOwner && isNext && g.out == 0:
+	case ownerDeclines && isNext && g.out == 0:
 		m.release(g)
 		m.own(g, m.leastLoaded(v, c), e)
 		return g.owner
-	case forOwner && isNext && o.view == v && o.canReceive() && (m.cs.exclusive == 0 || o == c):
+	case forOwner && isNext && m.servesInPlaceOf(o, c, v):
 		return o
 	}
 	if !m.park(g, e, forOwner && ahead) {
@@ -258,11 +259,18 @@ func (gs *groups) busy(g *group) {
 	}
 }
 
+// servesInPlaceOf reports whether a group's owner can take a delivery during the turn of c, a member of v.
+func (m *Machine) servesInPlaceOf(owner, c *Consumer, v *view) bool {
+	excluded := m.cs.exclusive > 0 && owner != c
+	return owner.view == v && owner.canReceive() && !excluded
+}
+
 // park sets the Ready entry e aside until its group can continue. The entry keeps its position, but
 // a stored message is dropped from memory if the window is over half of its byte limit. park
 // returns false if too many entries are already set aside.
 func (m *Machine) park(g *group, e *Entry, forOwner bool) bool {
-	if m.parked+m.delayed >= m.limits.aside() || e.Volatile && m.pending > m.limits.Pending && m.parked > 0 {
+	lacksMemory := e.Volatile && m.pending > m.limits.Pending && m.parked > 0
+	if m.parked+m.delayed >= m.limits.aside() || lacksMemory {
 		m.stalled = true
 		return false
 	}
@@ -378,7 +386,8 @@ func (m *Machine) catchUp(v *view, searched Place, now int64) bool {
 	var best *group
 	exclusive := m.cs.owner()
 	for _, c := range v.members {
-		if len(c.parked) == 0 || !c.canReceive() || exclusive != nil && c != exclusive {
+		excluded := exclusive != nil && c != exclusive
+		if len(c.parked) == 0 || !c.canReceive() || excluded {
 			continue
 		}
 		if g := c.parked.first(); g != nil && (best == nil || g.parked[0].Place.Less(best.parked[0].Place)) {

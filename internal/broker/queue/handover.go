@@ -18,7 +18,10 @@ type Carried struct {
 func (m *Machine) Export(now int64, consumed func(*Entry) bool) []Carried {
 	var list []Carried
 	for _, e := range m.window.live() {
-		if !e.Volatile || e.purged && !m.keepPurged || e.state == Gone || e.state == Held && e.consumer != nil && consumed(e) {
+		if !e.Volatile || e.state == Gone || m.omitsPurged(e) {
+			continue
+		}
+		if acknowledged := e.state == Held && e.consumer != nil; acknowledged && consumed(e) {
 			continue
 		}
 		c := Carried{Place: e.Place, Redelivered: e.Redelivered, Count: e.Count, Attempts: e.Attempts, Size: e.Size, Value: e.Value}
@@ -38,10 +41,13 @@ func (m *Machine) Export(now int64, consumed func(*Entry) bool) []Carried {
 	return list
 }
 
+// omitsPurged reports whether a purge keeps e out of an export.
+func (m *Machine) omitsPurged(e *Entry) bool { return e.purged && !m.keepPurged }
+
 // Purged returns the number of volatile messages that Export omits because of a purge.
 func (m *Machine) Purged() (n int) {
 	for _, e := range m.window.live() {
-		if e.Volatile && e.purged && !m.keepPurged && e.state != Gone {
+		if e.Volatile && e.state != Gone && m.omitsPurged(e) {
 			n++
 		}
 	}

@@ -157,11 +157,12 @@ func (m *Machine) ArriveVolatile(e *Entry) {
 // keepOrSpill adds a volatile message to the window if it fits, and otherwise to the spill.
 func (m *Machine) keepOrSpill(e *Entry) {
 	b := &m.source[Spilled]
-	if b.covers(e.Place) && m.caches() && (m.pending+e.Size <= m.limits.Pending || m.pending == 0) {
+	fits := m.pending == 0 || m.pending+e.Size <= m.limits.Pending
+	if b.covers(e.Place) && m.caches() && fits {
 		m.insert(e)
 		return
 	}
-	if b.loading || b.covers(e.Place) {
+	if b.coversOrLoads(e.Place) {
 		m.leaveInSource(Spilled, e.Place)
 	}
 	if m.offer(Spilled, e) {
@@ -182,7 +183,7 @@ func (m *Machine) Restore(p Place) {
 	}
 	m.leaveInSource(Stored, p)
 	for _, v := range m.views {
-		if b := &v.seen[Stored]; v.match != nil && (b.loading || b.covers(p)) {
+		if b := &v.seen[Stored]; v.match != nil && b.coversOrLoads(p) {
 			b.exclude(p)
 		}
 	}
@@ -192,7 +193,8 @@ func (m *Machine) Restore(p Place) {
 
 // fits reports whether the stored message e fits into the window.
 func (m *Machine) fits(e *Entry) bool {
-	return m.caches() && (m.ready == 0 || m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes)
+	withinLimits := m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes
+	return m.caches() && (m.ready == 0 || withinLimits)
 }
 
 // caches reports whether arriving messages may enter the window. With Limits.OnDemand, a queue
@@ -315,16 +317,16 @@ func (m *Machine) evict() {
 		}
 		e := m.window.list[i]
 		switch {
-		case e.Volatile || e.view == nil && !plain || e.view != nil && !islands:
+		case e.Volatile:
+		case e.view == nil && !plain, e.view != nil && !islands: // its part of the window is within the limits
 		case e.state == Parked, e.state == Ready && e.Redelivered && !e.Inherited: // a read restores an inherited flag
 			m.uncount(e)
 			e.Value = nil
 		case e.state == Ready:
 			m.leaveInSource(Stored, e.Place)
 			for _, v := range m.views {
-				b := &v.seen[Stored]
-				if v.match != nil && (b.loading || b.covers(e.Place)) && (e.Value == nil || v.match(e)) {
-					b.exclude(e.Place)
+				if v.reliesOn(e) {
+					v.seen[Stored].exclude(e.Place)
 					m.activate(v) // an idle view gets no further arrival until it has scanned again
 				}
 			}

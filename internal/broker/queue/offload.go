@@ -46,13 +46,18 @@ func (m *Machine) dropPassed(i int) {
 			return
 		}
 		e := m.window.list[i]
-		if e.state != Ready || !e.offloaded && (e.Volatile || !e.Redelivered) || m.isUnreadable(e) {
+		requeued := e.offloaded || !e.Volatile && e.Redelivered
+		if e.state != Ready || !requeued || m.isUnreadable(e) {
 			continue
 		}
 		if e.Value == nil {
 			return // an earlier call has handled the entries before this one
 		}
-		if e.Volatile && volatile || !e.Volatile && stored {
+		overLimit := stored
+		if e.Volatile {
+			overLimit = volatile
+		}
+		if overLimit {
 			m.uncount(e)
 			e.Value = nil
 		}

@@ -46,7 +46,8 @@ func (m *Machine) trimOversized() {
 		if !m.trimming() { // the caller may report only a part of the excess
 			return
 		}
-		if e.state == Gone || e.trimmed || e.purged || !m.oversized(e) {
+		leaving := e.state == Gone || e.trimmed || e.purged
+		if leaving || !m.oversized(e) {
 			continue
 		}
 		if m.excessBytes -= e.Size; e.state.waiting() {

@@ -83,9 +83,13 @@ func (m *Machine) load() {
 	if v == nil && !m.trimming() {
 		return
 	}
-	waits := m.trimming() || m.aboveMaxWaiting() > 0 || v.wantsMore && !v.noCredit
+	drops := m.trimming() || m.aboveMaxWaiting() > 0
+	waits := drops || v.wantsMore && !v.noCredit
 	for _, s := range [...]Source{Stored, Spilled} {
-		if b := &m.source[s]; !b.complete && !b.loading && (waits && !m.farAhead(s) || m.low(s)) {
+		if b := &m.source[s]; b.complete || b.loading {
+			continue
+		}
+		if waits && !m.farAhead(s) || m.low(s) {
 			m.requestPage(s, waits)
 		}
 	}

@@ -61,7 +61,8 @@ func (sc *scan) match(e *Entry) bool {
 		if sh.ahead {
 			sc.spare -= e.Size + e.Missing
 		}
-		sc.full = sc.full || sh.left <= 0 || sh.ahead && sc.spare <= 0
+		satisfied := sh.left <= 0 || sh.ahead && sc.spare <= 0
+		sc.full = sc.full || satisfied
 		return true
 	}
 	return false

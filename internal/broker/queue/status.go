@@ -41,8 +41,12 @@ func (m *Machine) Bytes() int { return m.bytes + m.islandBytes + m.pending }
 // requires an empty window, no consumers, no work in progress and no known expiration outside the
 // window.
 func (m *Machine) Idle() bool {
-	return len(m.cs.all) == 0 && len(m.window.live()) == 0 && m.source[Spilled].complete &&
-		len(m.reads.open) == 0 && !m.reloading && !m.expiring() && !m.trimming()
+	if len(m.cs.all) > 0 {
+		return false
+	}
+	empty := len(m.window.live()) == 0 && m.source[Spilled].complete
+	working := len(m.reads.open) > 0 || m.reloading || m.trimming()
+	return empty && !working && !m.expiring()
 }
 
 // expiring reports whether a message outside the window may expire.
@@ -54,7 +58,8 @@ func (m *Machine) expiring() bool {
 // that are being moved, because a consumer may have rejected them.
 func (m *Machine) Outstanding() (list []*Entry) {
 	for _, e := range m.window.live() {
-		if (e.state == Delivered || e.state == Held && e.consumer == nil) && !e.Volatile {
+		moving := e.state == Held && e.consumer == nil
+		if (e.state == Delivered || moving) && !e.Volatile {
 			list = append(list, e)
 		}
 	}
@@ -65,7 +70,8 @@ func (m *Machine) Outstanding() (list []*Entry) {
 // consumers have returned them without a failure.
 func (m *Machine) Returned() (list []*Entry) {
 	for _, e := range m.window.live() {
-		if e.state != Gone && !e.Volatile && e.Redelivered && !e.Inherited && e.Count == 0 {
+		returned := e.Redelivered && !e.Inherited && e.Count == 0
+		if e.state != Gone && !e.Volatile && returned {
 			list = append(list, e)
 		}
 	}
@@ -87,7 +93,10 @@ func (m *Machine) Unsettled(after, upTo Place) []*Entry {
 		if upTo.Less(e.Place) {
 			break
 		}
-		if e.Volatile && e.Value != nil && after.Less(e.Place) && e.state != Gone && (e.state != Held || !e.Bare) {
+		if !e.Volatile || e.state == Gone || !after.Less(e.Place) {
+			continue
+		}
+		if heldWithoutBody := e.state == Held && e.Bare; e.Value != nil && !heldWithoutBody {
 			out = append(out, e)
 		}
 	}

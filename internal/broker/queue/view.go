@@ -97,7 +97,8 @@ func (m *Machine) dropView(v *view) {
 		if e.view != v {
 			continue
 		}
-		if e.state == Ready && !e.Volatile && !e.Redelivered && !m.source[Stored].covers(e.Place) && !m.wanted(e) {
+		rereadable := e.state == Ready && !e.Volatile && !e.Redelivered
+		if rereadable && !m.source[Stored].covers(e.Place) && !m.wanted(e) {
 			m.sweeps[Stored].track(e)
 			m.forget(i)
 			continue
@@ -106,11 +107,10 @@ func (m *Machine) dropView(v *view) {
 	}
 }
 
-// wanted reports whether any view relies on e being in the window. That includes a view with a scan
-// in progress, because e may have arrived after the scan read its place.
+// wanted reports whether any view relies on e being in the window.
 func (m *Machine) wanted(e *Entry) bool {
 	for _, v := range m.views {
-		if b := &v.seen[Stored]; v.match != nil && (b.loading || b.covers(e.Place)) && (e.Value == nil || v.match(e)) {
+		if v.reliesOn(e) {
 			return true
 		}
 	}
@@ -290,6 +290,15 @@ func (m *Machine) seek(v *view) int {
 	return max(v.index, m.window.head)
 }
 
+// reliesOn reports whether the view has a selector, and counts on the stored entry e being in the window. That
+// includes a view with a scan in progress, because e may have arrived after the scan read its place.
+func (v *view) reliesOn(e *Entry) bool {
+	return v.match != nil && v.seen[Stored].coversOrLoads(e.Place) && !v.rejects(e)
+}
+
+// rejects reports whether e is known not to match the view's selector. An entry without its Value may match.
+func (v *view) rejects(e *Entry) bool { return v.match != nil && e.Value != nil && !v.match(e) }
+
 // notifyViews moves cursors back to e, which is at window index i and has become Ready. Views whose
 // cursors have not passed e are skipped, because they will reach it anyway.
 func (m *Machine) notifyViews(e *Entry, i int) {
@@ -298,7 +307,7 @@ func (m *Machine) notifyViews(e *Entry, i int) {
 			continue
 		}
 		canReceive := v.canReceive()
-		if canReceive && v.match != nil && e.Value != nil && !v.match(e) {
+		if canReceive && v.rejects(e) {
 			continue
 		}
 		m.setCursor(v, i)
@@ -321,8 +330,8 @@ func (m *Machine) reach(v *view, s Source) Place {
 
 // reaches reports whether all messages up to p that match v are in the window.
 func (m *Machine) reaches(v *view, p Place) bool {
-	return (m.source[Stored].covers(p) || v.seen[Stored].covers(p)) &&
-		(m.source[Spilled].covers(p) || v.seen[Spilled].covers(p))
+	stored := m.source[Stored].covers(p) || v.seen[Stored].covers(p)
+	return stored && (m.source[Spilled].covers(p) || v.seen[Spilled].covers(p))
 }
 
 // offer offers e, a message of source s that does not fit into the window, to the views with
@@ -332,14 +341,14 @@ func (m *Machine) offer(s Source, e *Entry) bool {
 	taken := false
 	for _, v := range m.views {
 		b := &v.seen[s]
-		if v.match == nil || !b.loading && !b.covers(e.Place) || !v.match(e) {
+		if v.match == nil || !b.coversOrLoads(e.Place) || !v.match(e) {
 			continue
 		}
-		if !taken && (m.islandFits(e) || v.cursor == endOfQueue && v.canReceive()) {
-			e.view = v
-			taken = true
-		}
-		if !taken {
+		switch {
+		case taken:
+		case m.islandFits(e), v.cursor == endOfQueue && v.canReceive():
+			e.view, taken = v, true
+		default:
 			b.exclude(e.Place)
 		}
 	}

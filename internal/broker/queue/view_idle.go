@@ -18,7 +18,8 @@ func (m *Machine) pooledViews() []*view {
 // allInWindow reports whether every deliverable message is a Ready entry in the window. If so, a
 // view whose cursor has reached the end of the window has nothing to deliver.
 func (m *Machine) allInWindow() bool {
-	return m.source[Stored].complete && m.source[Spilled].complete && m.parked == 0 && !m.stalled && !m.reloading
+	loaded := m.source[Stored].complete && m.source[Spilled].complete && !m.reloading
+	return loaded && m.parked == 0 && !m.stalled
 }
 
 // countIdleViews extends idleViews at the end of a Dispatch.

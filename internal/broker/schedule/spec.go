@@ -44,7 +44,8 @@ func Decode(b []byte) (*Plan, error) {
 	r := Request{Delay: d.Varint(), Period: d.Varint(), Repeat: readCount(d)}
 	r.Cron = readCron(d)
 	left, cronNext, n := readCount(d), d.Varint(), d.Varint()
-	if d.Bad || n < 0 || n > maxBursts || cronNext < 0 || left < -1 {
+	badBursts, badProgress := n < 0 || n > maxBursts, cronNext < 0 || left < -1
+	if d.Bad || badBursts || badProgress {
 		return nil, fmt.Errorf("%w: %d bytes", ErrSpec, len(b))
 	}
 	p, err := New(r)

@@ -143,7 +143,11 @@ func (s Subscription) Notes(filter string) (notes []string) {
 
 // HasOptions reports whether the subscription needs the note "about".
 func (s Subscription) HasOptions() bool {
-	return !s.Member || s.FirstID != 0 || s.ID != 0 || s.NoLocal || s.AsPublished || s.QoS != s.MemberQoS
+	if !s.Member || s.QoS != s.MemberQoS {
+		return true
+	}
+	hasIDs, hasFlags := s.FirstID != 0 || s.ID != 0, s.NoLocal || s.AsPublished
+	return hasIDs || hasFlags
 }
 
 // RetainedNote encodes Subscription.OwesRetained.
@@ -154,9 +158,6 @@ func ReceivedNote(id uint16, checksum uint32) string { return fmt.Sprintf("in %d
 
 // SentNote encodes an element of Session.Sent.
 func (p Position) SentNote() string { return fmt.Sprintf("owed #%d %d %d", p.Queue, p.Seq, p.ID) }
-
-// EndingNote encodes Subscription.Ending.
-func EndingNote(filter string) string { return "owed #-" + filter }
 
 // ReleasedNote encodes an element of Session.Released.
 func (p Position) ReleasedNote() string { return fmt.Sprintf("out %d %d %d", p.Queue, p.Seq, p.ID) }

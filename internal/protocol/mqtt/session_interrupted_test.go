@@ -434,7 +434,8 @@ func TestStoredSubscriptionThatWasEnding(t *testing.T) {
 			t.Fatal(err)
 		}
 		stored := make(chan error, 1)
-		if err := c.Note("sub", session.EndingNote("t"), func(err error) { stored <- err }); err != nil {
+		const endingNote = "owed #-t" // see session.Subscription.Ending
+		if err := c.Note("sub", endingNote, func(err error) { stored <- err }); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-stored; err != nil {
