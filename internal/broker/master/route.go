@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 )
@@ -86,58 +85,31 @@ func selectorCondition(sel *selector.Selector) condition {
 	return func(m *message.Message, _ *localConn) bool { return selects(sel, m) }
 }
 
-// findTargets sets the target mailboxes and topics of s. It creates missing queues, and may block to do
-// so.
-func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *localConn) error {
-	if s.msg = withoutReached(s.msg); s.only != nil {
-		return s.routeToOnly(op)
+// boxesFor returns the mailboxes that receive m. The caller must not change the slice.
+func (rt *route) boxesFor(m *message.Message, from *localConn) (boxes []*mailbox) {
+	if rt.plain != nil {
+		return rt.plain
 	}
-	s.epoch = r.master.registry.epoch.Load()
-	rt, err := r.routeFor(ctx, op, s.msg.Destination, s.msg, from)
-	if err != nil {
-		return err
-	}
-	if rt.persistent && !s.msg.Persistent {
-		m := *s.msg
-		m.Persistent, s.msg = true, &m
-		if len(rt.postponed) > 0 { // a filter may select the new delivery mode
-			return r.findTargets(ctx, op, s, from)
+	for _, l := range rt.targets {
+		if l.condition == nil || l.condition(m, from) {
+			boxes = append(boxes, l.box)
 		}
 	}
-	if s.boxes = rt.plain; rt.plain == nil {
-		for _, l := range rt.targets {
-			if l.condition == nil || l.condition(s.msg, from) {
-				s.boxes = append(s.boxes, l.box)
-			}
+	return boxes
+}
+
+// topicsFor returns the topics whose non-durable subscribers receive m. The caller must not change the slice.
+func (rt *route) topicsFor(m *message.Message, from *localConn) (topics []topicTarget) {
+	rejects := func(t topicTarget) bool { return t.condition != nil && !t.condition(m, from) }
+	if !slices.ContainsFunc(rt.topics, rejects) {
+		return rt.topics
+	}
+	for _, t := range rt.topics {
+		if !rejects(t) {
+			topics = append(topics, t)
 		}
 	}
-	s.topics = rt.topics
-	if slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.condition != nil && !t.condition(s.msg, from) }) {
-		s.topics = nil
-		for _, t := range rt.topics {
-			if t.condition == nil || t.condition(s.msg, from) {
-				s.topics = append(s.topics, t)
-			}
-		}
-	}
-	if s.kind.needsRecipient() {
-		s.dropLoneMirrors(rt, from)
-	}
-	s.stored = 0
-	if s.wantsStore() {
-		s.order()
-	}
-	if s.msg.Persistent && s.hasUnstoredTargets() && !ReviewOf(ctx).DryRun {
-		if err := r.master.relays.exposeRecipients(ctx, op, s); err != nil {
-			return err
-		}
-	}
-	if s.retain {
-		if err := s.addRetainedTarget(ctx, op, r.master); err != nil {
-			return err
-		}
-	}
-	return s.recordTopics(op)
+	return topics
 }
 
 // recipients returns the mailboxes that receive m, without the mirrors. A mirror's subscriber only observes a queue, so
@@ -170,18 +142,16 @@ func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
 	}
 }
 
-// routeToOnly routes a message that goes to the mailbox s.only and nowhere else.
-func (s *outgoing) routeToOnly(op string) error {
-	if s.only.removed.Load() {
-		return broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", s.only.dest)
+// checkCopy returns errNoRecipient if nobody would receive an operator's routed copy. It parks a copy for a dead letter queue.
+func (c *localConn) checkCopy(s *outgoing) error {
+	if !s.hasTargets() && s.scheduled == nil {
+		return errNoRecipient
 	}
-	if s.only.durable != nil {
-		s.msg = withReached(s.msg, s.only.importedTopics(s.msg, s.kind == unrecordedImport)...)
+	if err := c.master.deadLetters.park("copy", s); err != nil {
+		return err
 	}
-	s.only.baseLane()
-	s.boxes, s.topics, s.stored = []*mailbox{s.only}, nil, 0
-	if s.wantsStore() {
-		s.stored = 1
+	if s.expiresUnseen() {
+		return errNoRecipient
 	}
 	return nil
 }

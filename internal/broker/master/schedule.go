@@ -1,7 +1,6 @@
 package master
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -32,19 +31,9 @@ type scheduledSend struct {
 	due  int64 // milliseconds since 1970, set when it is logged
 }
 
-// routeOrSchedule routes a message, or attaches a schedule if its properties request one. A message
-// with a fixed target (s.only) is never scheduled again.
-func (ms *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localConn) error {
-	if s.only != nil {
-		return ms.router.findTargets(ctx, "send", s, from)
-	}
-	plan, err := ms.scheduler.planOf(s.msg, from)
-	if err != nil {
-		return err
-	}
-	if plan == nil {
-		return ms.router.findTargets(ctx, "send", s, from)
-	}
+// attachSchedule takes the place of routing for a message that is delivered later. It makes the checks that need the sender.
+func (c *localConn) attachSchedule(s *outgoing, plan *schedule.Plan) error {
+	ms := c.master
 	s.scheduled = &scheduledSend{plan: plan}
 	if s.msg.Expiration != 0 && s.msg.Timestamp == 0 { // the time to live restarts from the timestamp
 		m := *s.msg
@@ -62,16 +51,16 @@ func (ms *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localC
 	if slices.ContainsFunc(list, ms.host.ManagesJobs) {
 		return broker.Errorf(broker.KindInvalidDestination, "send", "%s: %s accepts only direct requests, not messages to a list of names", s.msg.Destination, broker.JobDestination)
 	}
-	if err := from.mayRoute(s.msg.Destination, s.msg); err != nil { // check now, because the broker creates missing destinations itself when the message is due
+	if err := c.mayRoute(s.msg.Destination, s.msg); err != nil { // check now, because the broker creates missing destinations itself when the message is due
 		return err
 	}
-	if err := from.createScheduled(ctx, s.msg); err != nil {
+	if err := c.createScheduled(c.Ctx, s.msg); err != nil {
 		return err
 	}
-	if err := from.checkFormerOwner(ctx, s.msg); err != nil {
+	if err := c.checkFormerOwner(c.Ctx, s.msg); err != nil {
 		return err
 	}
-	if s.msg = from.withOwner(s.msg); from.isPermittedMigration() {
+	if s.msg = c.withOwner(s.msg); c.isPermittedMigration() {
 		ms.scheduler.markImported(s.msg, *plan)
 		if err := ms.scheduler.ids.prepareForMigratedJobs(); err != nil {
 			return err

@@ -710,6 +710,6 @@ func (c *localConn) sendReply(m *message.Message) error {
 	}
 	o := newSendOp("browse jobs", &s, nil)
 	o.room = room
-	c.logAndPublish(o, c.master.scheduler.c)
+	c.log(o, c.master.scheduler.c)
 	return nil
 }

@@ -1,19 +1,17 @@
 package master
 
 import (
-	"errors"
-	"slices"
+	"context"
 	"sync"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/ledger"
-	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// A message passes through five stages: accept, route, admit, log and publish. sendTo shows them in
-// order. DESIGN.md lists the stages that each other entrance uses.
+// A message passes through five stages: accept, route, admit, log and publish. sendTo runs them, and this file has
+// them in that order. DESIGN.md lists the stages that each other entrance uses.
 
 func (c *localConn) Send(m *message.Message, tx broker.Tx, done func(error)) error {
 	return c.SendFrom(broker.Producer{}, m, tx, done)
@@ -39,43 +37,10 @@ func (c *localConn) SendFrom(p broker.Producer, m *message.Message, in broker.Tx
 // edgeRepeats reports whether the next master gets a send that has failed with err. It does not if the
 // broker has ended the connection, or the client's next login has replaced it.
 func (c *localConn) edgeRepeats(err error) bool {
-	return broker.EndsConnection(err) && c.relayed() && !c.Dropped.Load() && !c.Failed()
-}
-
-func (c *localConn) SendTo(sub broker.Subscription, m *message.Message, failed uint32, in broker.Tx, done func(error)) error {
-	to, tx := sub.(*subscription), transactionOf(in)
-	if err := c.mayImport(m.Destination); err != nil {
-		return err
+	if !broker.EndsConnection(err) || !c.relayed() {
+		return false
 	}
-	box := to.storedMailbox()
-	switch {
-	case !c.is(to.conn) || box == nil:
-		return broker.Errorf(broker.KindInvalidDestination, "send", "%s is not a single queue or a durable subscription of this connection", to.spec.Destination)
-	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesToAny(m.Destination) && len(box.topicsOf(withoutReached(m))) == 0:
-		return broker.Errorf(broker.KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
-	}
-	if err := c.keepForBatch(box, tx); err != nil {
-		return err
-	}
-	kind := importedSend
-	if textProperty(m, message.ReachedProperty) == message.ReachedUnknown {
-		kind = unrecordedImport
-	}
-	return c.sendTo(outgoing{msg: m, only: box, kind: kind, failed: failed}, tx, done)
-}
-
-// storedMailbox returns the subscription's mailbox if it has exactly one and that mailbox is in the
-// store. Otherwise it returns nil.
-func (s *subscription) storedMailbox() *mailbox {
-	if s.browser != nil {
-		return s.browser.at.Load()
-	}
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	if len(s.sources) != 1 || s.sources[0].box.id == 0 {
-		return nil
-	}
-	return s.sources[0].box
+	return !c.Dropped.Load() && !c.Failed()
 }
 
 // hugeBody is the size in bytes above which a send returns only when its message is no longer in flight.
@@ -84,40 +49,23 @@ const hugeBody = 32 << 20
 
 // sendTo implements Send and its variants.
 func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) error {
+	if tx != nil {
+		return c.sendIn(tx, send, done)
+	}
 	one := [1]outgoing{send}
 	s := &one[0]
-	if tx == nil && c.nextTag.Owner != 0 {
+	if c.nextTag.Owner != 0 {
 		s.tag, c.nextTag = c.nextTag, requestTag{} // messages that this one causes have no tag
 	}
-	if err := c.limitRefusal.Load(); err != nil && tx == nil { // a transaction is refused at its commit, in request order
+	if err := c.limitRefusal.Load(); err != nil {
 		return *err
-	}
-	var journaled int64 // an edge keeps a transacted message as it was before accept
-	if tx != nil && c.Info().Node != "" {
-		journaled = int64(s.msg.Size())
 	}
 	by := c.Principal.Load()
 	if answered, err := c.accept(s, done); answered || err != nil {
 		return err
 	}
-	if err := c.master.routeOrSchedule(c.Ctx, s, c); err != nil {
+	if err := c.route(s); err != nil {
 		return err
-	}
-	if s.kind == copiedSend {
-		if !s.hasTargets() && s.scheduled == nil {
-			return errNoRecipient
-		}
-		if err := c.master.deadLetters.park("copy", s); err != nil {
-			return err
-		}
-		if s.expiresUnseen() {
-			return errNoRecipient
-		}
-	}
-	c.sendsTo(s.msg.Destination)
-	if tx != nil {
-		s.shared = nil                                     // a commit does not merge routes
-		return tx.send(*s, max(journaled-s.size, 0), done) // the commit continues with route
 	}
 	if err := c.checkSalvaged(s); err != nil {
 		return err
@@ -134,7 +82,7 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 	o := newSendOp("send", s, done)
 	o.room = a.room
 	c.stats.enqueued.Add(1)
-	c.logAndPublish(o, c)
+	c.log(o, c) // publish follows when the log has applied the message
 	a.leave()
 	if len(s.msg.Body) > hugeBody {
 		c.master.admission.awaitRoom(c.Ctx)
@@ -142,7 +90,7 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 	return nil
 }
 
-// Stage 1: accept.
+// Stage 1: accept. The rewrites are in send_rewrite.go, and the duplicate keys in send_dedup.go.
 
 // accept checks a client's message, and gives it the form in which it is stored. A request to the
 // broker itself is answered instead, and goes no further.
@@ -166,29 +114,14 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	if err := checkRetainable(m); err != nil && s.only == nil {
 		return false, err
 	}
-	if m = c.stripForgedAdvisory(c.stripForgedOrigin(c.master.advisor.stripForeign(m))); c.master.cfg.UserIDs {
-		m = c.withUserID(m)
-	}
+	m = c.withoutForgeries(m)
 	if c.master.host.ManagesJobs(m.Destination) {
 		return true, c.manageJobs(m, done)
 	}
 	if !m.ReplyTo.IsZero() && s.only == nil && c.master.host.AnswersStatistics(m.Destination) {
 		return true, c.answerStatistics(m, done)
 	}
-	if p.Forwarded {
-		m = c.withOwners(m)
-	} else if c.migrates() && !policy.IsMigrationQueue(m.Destination) {
-		m = withJobOwner(m, "") // the job is gone, or has a new id
-	}
-	if c.master.rules().stamped && s.only == nil && !policy.IsMigrationQueue(m.Destination) {
-		m = c.master.rules().stamp(m, c)
-	}
-	if (s.only == nil || m.Destination.Kind == message.Topic) && c.master.retained.retains(m) { // a fixed queue leads to no topic
-		s.retain, m = true, m.Without(broker.PropRetain)
-	}
-	if m.Wire != nil && m.Wire.Compressed {
-		m = withInflateLimit(m, c.master.cfg.Limits.InflatedSize)
-	}
+	m = c.rewrite(s, m)
 	if p.ID, err = duplicateID(p, m.Destination); err != nil {
 		return false, err
 	}
@@ -197,50 +130,85 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	return false, nil
 }
 
-// Stage 2: route. See route.go.
+// Stage 2: route. The routes of destinations are built and cached in route.go.
 
-// Stage 3: admit.
-
-// admitted holds the resources that admit has reserved for a request.
-type admitted struct {
-	room     reservation
-	inFlight int64 // the sum of the sizes of the sends
-	entered  entered
-	epoch    *routeEpoch
+// route finds the targets of an accepted message, or attaches a schedule if its properties request one.
+func (c *localConn) route(s *outgoing) (err error) {
+	var plan *schedule.Plan
+	if s.only == nil { // an imported message is never scheduled again
+		if plan, err = c.master.scheduler.planOf(s.msg, c); err != nil {
+			return err
+		}
+	}
+	if plan == nil {
+		err = c.master.router.findTargets(c.Ctx, "send", s, c)
+	} else {
+		err = c.attachSchedule(s, plan)
+	}
+	if err != nil {
+		return err
+	}
+	if s.kind == copiedSend {
+		if err := c.checkCopy(s); err != nil {
+			return err
+		}
+	}
+	c.sendsTo(s.msg.Destination)
+	return nil
 }
 
-// leave must be called as soon as the request is proposed or given up.
-func (a *admitted) leave() {
-	a.entered.leave()
-	a.epoch.leave()
+// findTargets sets the target mailboxes and topics of s. It creates missing queues, and may block to do so.
+func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *localConn) error {
+	if s.msg = withoutReached(s.msg); s.only != nil {
+		return s.routeToOnly(op)
+	}
+	s.epoch = r.master.registry.epoch.Load()
+	rt, err := r.routeFor(ctx, op, s.msg.Destination, s.msg, from)
+	if err != nil {
+		return err
+	}
+	if rt.persistent && !s.msg.Persistent {
+		m := *s.msg
+		m.Persistent, s.msg = true, &m
+		if len(rt.postponed) > 0 { // a filter may select the new delivery mode
+			return r.findTargets(ctx, op, s, from)
+		}
+	}
+	s.boxes, s.topics = rt.boxesFor(s.msg, from), rt.topicsFor(s.msg, from)
+	if s.kind.needsRecipient() {
+		s.dropLoneMirrors(rt, from)
+	}
+	s.stored = 0
+	if s.wantsStore() {
+		s.order()
+	}
+	if s.msg.Persistent && s.hasUnstoredTargets() && !ReviewOf(ctx).DryRun {
+		if err := r.master.relays.exposeRecipients(ctx, op, s); err != nil {
+			return err
+		}
+	}
+	if s.retain {
+		if err := s.addRetainedTarget(ctx, op, r.master); err != nil {
+			return err
+		}
+	}
+	return s.recordTopics(op)
 }
+
+// Stage 3: admit. The steps are in send_admit.go, and the limits in the files of flow control.
 
 // admit waits until the disks, the bytes in flight and the target queues have space for the routed
 // messages of one request. by is the principal that passed the permission check. acks free space in their queues.
 // After success, the caller must release the reservation and the bytes in flight, and call leave.
 func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, acks []*ackSet) (a admitted, err error) {
-	var disk, logged, copies int64
-	for i := range sends {
-		s := &sends[i]
-		if err := c.omitSkipped(s); err != nil {
-			return a, err
-		}
-		if err := c.checkKeepable(op, s); err != nil {
-			return a, err
-		}
-		own, further := s.weigh(&c.master.usage, a.inFlight)
-		disk, copies, a.inFlight = disk+own+further, copies+further, a.inFlight+s.size
-		if s.logged() {
-			logged += own + further
-		}
-	}
-	if err := c.master.usage.checkCopies(op, copies); err != nil {
+	w, err := c.weighRequest(op, sends)
+	if err != nil {
 		return a, err
 	}
 	u := &c.master.usage
 	for i := range sends {
-		if s := &sends[i]; u.blocks(s, disk) {
-			if err := u.awaitSpace(c.Ctx, c, s, disk); err != nil {
+		if s := &sends[i]; u.blocks(s, w.disk) {
+			if err := u.awaitSpace(c.Ctx, c, s, w.disk); err != nil {
 				return a, c.closedError(err)
 			}
 		}
@@ -248,135 +216,25 @@ func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, ack
 	if err := c.holdRelayedSends(sends); err != nil {
 		return a, err
 	}
-	var credit reservation
-	needs := func() (room reservation, err error) {
-		if err := c.recheckRequest(by, sends, acks); err != nil {
-			return nil, err
-		}
-		for i := range sends {
-			if err := c.confirmTargets(op, &sends[i], &room); err != nil {
-				return nil, err
-			}
-		}
-		credit = room.deduct(acks)
-		return room, nil
+	a.inFlight = w.inFlight
+	if err := c.enterTargets(&a, op, by, sends, acks); err != nil {
+		return a, err
 	}
-	for {
-		if a.room, err = c.awaitQueueSpace(op, a.inFlight, &sends[0], needs); err != nil {
-			return a, err
-		}
-		a.epoch = c.master.registry.enterEpoch(sends)
-		reserved := true
-		if a.epoch != nil && slices.ContainsFunc(sends, func(s outgoing) bool { return s.epoch.ended() }) {
-			a.room.release() // the routes may have changed
-			a.room, err = needs()
-			reserved = err == nil && a.room.take() == nil
-		}
-		if reserved {
-			if op == "send" && sends[0].failsAsAWhole() || a.entered.enterQueues(sends) {
-				break
-			}
-			a.room.release()
-			err = c.closedError(c.Ctx.Err()) // otherwise needs waits for the deletion
-		}
-		a.epoch.leave() // a hold must not wait for flow control, or for the reservation of a held send
-		if c.master.admission.release(a.inFlight); err != nil {
-			return a, err
-		}
-	}
-	credit.force() // a purge can free the space of the consumed messages before the commit
-	for box, v := range credit {
-		a.room[box] = a.room[box].plus(v)
-	}
-	if logged > 0 {
-		u.take(logged)
+	if w.logged > 0 {
+		u.take(w.logged)
 	}
 	return a, nil
 }
 
-// failsAsAWhole reports whether nothing of a send takes effect if the log deletes its queue first.
-func (s *outgoing) failsAsAWhole() bool {
-	return len(s.boxes) <= 1 && len(s.topics) == 0 && s.note == nil
-}
-
-// admitNow is admit for a message of the broker itself. It ignores the disks, and returns the limit of
-// a full queue instead of waiting for a consumer.
-func (c *localConn) admitNow(op string, s *outgoing) (room reservation, full *queueFull, err error) {
-	_, copies := s.weigh(&c.master.usage, 0)
-	if err := c.master.usage.checkCopies(op, copies); err != nil {
-		return nil, nil, err
-	}
-	if err := c.master.admission.acquire(c.Ctx, s.size); err != nil {
-		return nil, nil, err
-	}
-	if err = c.confirmTargets(op, s, &room); err == nil {
-		if full = room.takeSettled(c.Ctx); full == nil {
-			return room, nil, nil
-		}
-		full.alias = c.nameOf(full.box)
-	}
-	c.master.admission.release(s.size)
-	return nil, full, err
-}
-
-// weigh adds the copies of a routed message to s.size. It returns the size of the message, and that
-// of its further stored copies. earlier is the size of the preceding messages of the request.
-func (s *outgoing) weigh(u *usage, earlier int64) (own, copies int64) {
-	if own = s.size; len(s.boxes) > 1 {
-		own, copies = int64(s.msg.Size()), s.copyBytes()
-		s.size = own*int64(max(len(s.boxes)-s.stored, 1)) + copies // each copy that is not logged may have to be spilled
-	}
-	s.size = max(s.size, u.fanOutWeight(s.topics, own, earlier))
-	return own, copies
-}
-
-// copyBytes returns the size of the stored copies after the first. They share only the body.
-func (s *outgoing) copyBytes() int64 {
-	if s.stored <= 1 {
-		return 0
-	}
-	return int64(s.stored-1) * int64(s.msg.Size()-len(s.msg.Body))
-}
-
-// checkCopies bounds the stored copies of one request, which every node holds in memory at once. The
-// limit is the memory for the subscriptions themselves, so an ordinary message can reach all of them.
-func (u *usage) checkCopies(op string, bytes int64) error {
-	ms := u.master
-	if bytes <= ms.cfg.Limits.Transaction || bytes <= ms.registry.resources.quotas.ObjectBytes {
-		return nil
-	}
-	return broker.Errorf(broker.KindResourceLimit, op, "the headers of the copies for all queues and subscriptions would take at least %d bytes, and the limit is %d: "+
-		"use fewer properties or smaller transactions, or raise broker.memory", bytes, max(ms.cfg.Limits.Transaction, ms.registry.resources.quotas.ObjectBytes))
-}
-
-// confirmTargets makes the targets of a message final, and adds the space that they need to room.
-func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) error {
-	if err := c.refreshRoute(op, s); err != nil {
-		return err
-	}
-	if err := c.omitSkipped(s); err != nil { // the route may be new, or a bridge may have connected
-		return err
-	}
-	room.needFor(s)
-	return nil
-}
-
-// closedError replaces err with a KindNotMaster error if the connection's context has ended.
-func (c *localConn) closedError(err error) error {
-	if err == nil || c.Ctx.Err() == nil {
-		return err
-	}
-	return &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "the connection is closed"}
-}
-
 // Stage 4: log.
 
-// logAndPublish completes an admitted send in request order. from is the sender of an unlogged message.
-func (c *localConn) logAndPublish(o *op, from *localConn) {
+// log proposes an admitted send, which sendApplied then publishes. A message that needs no log entry is published
+// in request order instead, with from as its sender.
+func (c *localConn) log(o *op, from *localConn) {
 	s := o.send
 	if !s.logged() {
 		o.shardBytes = s.size
-		o.local = func() { _ = from.publish(s, nil) } // only a logged message can miss a target
+		o.local = func() { from.publishUnlogged(s) }
 		c.submitSends(o, s.tag)
 		return
 	}
@@ -384,14 +242,14 @@ func (c *localConn) logAndPublish(o *op, from *localConn) {
 	if s.tag.Owner != 0 && len(s.msg.Body) <= store.PartSize {
 		b.Grow(s.msg.Size() + len(s.producer.Name) + len(s.producer.ID)) // Size leaves enough space for the tag, whose addition would otherwise copy the message
 	}
-	s.log(c.master, b)
+	s.addTo(c.master, b)
 	s.tag.addTo(b)
 	o.bytes, o.applied = s.size, sendApplied
 	c.propose(o, b)
 }
 
-// log adds the operations for the message to a batch.
-func (s *outgoing) log(ms *master, b *store.Batch) {
+// addTo adds the operations for the message to a batch.
+func (s *outgoing) addTo(ms *master, b *store.Batch) {
 	switch {
 	case s.scheduled != nil:
 		s.schedule(ms, b)
@@ -421,29 +279,6 @@ func (s *outgoing) enqueue(b *store.Batch) {
 	headers.Put(h)
 }
 
-// lane returns the lane of the stored copy in boxes[i].
-func (s *outgoing) lane(i int) uint8 {
-	if s.lanes != nil {
-		return s.lanes[i]
-	}
-	return s.boxes[i].lane(s.msg)
-}
-
-// targets appends the store targets of the message.
-func (s *outgoing) targets(to []store.Target) []store.Target {
-	to = slices.Grow(to, s.stored)
-	for i, box := range s.boxes[:s.stored] {
-		to = append(to, store.Target{Queue: box.id, Lane: store.Lane(s.lane(i))})
-	}
-	if s.needsVolatileTarget() {
-		to = append(to, volatileTarget)
-	}
-	return to
-}
-
-// errNumberUsed means that the store reported a duplicate for a message whose Producer has New set.
-var errNumberUsed = errors.New("an earlier message has the same sequence number")
-
 // sendApplied handles the result of one logged message.
 func sendApplied(o *op, res store.Result) error {
 	if res.Ops[0].Code == store.Duplicate && o.send.producer.New {
@@ -458,120 +293,37 @@ func sendApplied(o *op, res store.Result) error {
 	return o.c.publish(o.send, &res.Ops[0])
 }
 
-// sendUnchecked proposes a message again without duplicate detection.
-func (o *op) sendUnchecked() {
-	o.send.producer, o.send.msg = broker.Producer{}, o.c.master.identities.asCopy(o.send.msg)
-	var b store.Batch
-	o.send.log(o.c.master, &b)
-	o.send.tag.addTo(&b)
-	o.c.master.propose(&b, o.outcome)
-}
-
-// Stage 5: publish.
+// Stage 5: publish. Topics, unlogged messages and failures are in send_publish.go.
 
 // publish passes a message to its mailboxes and to the non-durable subscribers of its topics. out
-// has the positions that the store assigned, and is nil if the message was not logged. For an
-// unlogged message, the last shard that receives it releases its in-flight bytes.
+// has the positions that the store assigned, and is nil if the message was not logged.
 func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
-	if out == nil && c.master.duplicates.resent(s) {
-		c.duplicate(s)
-		c.master.admission.release(s.size)
+	switch {
+	case out == nil:
+		c.publishUnlogged(s)
+		return nil
+	case out.Code != store.Done && out.Code != store.NoQueue:
+		return c.notStored(s, out)
+	case s.scheduled != nil:
+		c.master.scheduler.arrived(store.JobPos{Due: s.scheduled.due, ID: out.Job})
+		c.master.trace.scheduled(s.msg, out.Job, c)
 		return nil
 	}
-	arrived := 0
-	if out != nil {
-		switch out.Code {
-		case store.Done, store.NoQueue:
-		case store.Duplicate:
-			if s.producer.New {
-				return &broker.Error{Kind: broker.KindInvalidArgument, Op: "send", Detail: "message " + s.msg.ID, Err: errNumberUsed}
-			}
-			c.duplicate(s)
-			return nil
-		default:
-			return broker.Errorf(broker.KindInternal, "send", "the message was not stored in %s: %v", s.msg.Destination, out.Code)
-		}
-		if s.scheduled != nil {
-			c.master.scheduler.arrived(store.JobPos{Due: s.scheduled.due, ID: out.Job})
-			c.master.trace.scheduled(s.msg, out.Job, c)
-			return nil
-		}
+	c.traceTopics(s)
+	if s.stored > 0 && s.boxes[0].retained != nil {
+		c.master.retained.publishing.Lock()
+		defer c.master.retained.publishing.Unlock()
 	}
-	for i := range s.topics {
-		c.master.trace.published(s.topics[i].topic, s.msg, c)
-	}
-	bytes := s.size
-	if out != nil {
-		if s.stored > 0 && s.boxes[0].retained != nil {
-			c.master.retained.publishing.Lock()
-			defer c.master.retained.publishing.Unlock()
-		}
-		arrived, bytes = s.arrive(out, c), 0
-	}
-	rest := s.boxes[s.stored:]
-	each := bytes / int64(max(len(rest)+min(len(s.topics), 1), 1)) // a copy counts until its own shard has handled it
-	bytes -= each * int64(len(rest))
-	enqueued, targets := arrived > 0 || len(rest)+len(s.late) > 0, append(slices.Clip(s.boxes), s.late...)
-	audit, published := c.master.duplicates.published.audit(s), forReplay(s.msg, s.topics)
-	for i := len(s.topics) - 1; i >= 0; i-- {
-		t := c.master.currentTopic(s.topics[i].topic)
-		if s.epoch.publish(t, published, targets, c, bytes, enqueued, audit) {
-			bytes = 0
-		}
-	}
-	for _, box := range rest {
-		c.adviseQueue(s, box)
-		box.enqueueVolatile(s.msg, c, each)
-	}
-	if bytes > 0 {
-		c.master.admission.release(bytes)
-	}
+	arrived := s.arrive(out, c) > 0
+	c.publishInMemory(s, 0, arrived) // the op releases the in-flight bytes
 	if s.missed(out) {
 		return broker.Errorf(broker.KindInvalidDestination, "send", "a target queue of %s was deleted as inactive during the send: send the message again", s.msg.Destination)
 	}
-	if out != nil && arrived == 0 && len(rest) == 0 && len(s.topics) == 0 {
+	if !arrived && !s.hasUnstoredTargets() {
 		return broker.Errorf(broker.KindInvalidDestination, "send", "%s was deleted", s.msg.Destination)
 	}
 	c.countMissing(s, out)
 	return nil
-}
-
-// duplicate counts a message that is confirmed and dropped as a duplicate.
-func (c *localConn) duplicate(s *outgoing) {
-	l := c.master.ledgerOf(s.msg.Destination)
-	if l == nil && len(s.boxes) > 0 {
-		l = &s.boxes[0].ledger
-	}
-	c.master.notEnqueued(ledger.Duplicate, s.msg.Destination, l, s.msg, c)
-}
-
-// countMissing counts a confirmed message without a target, and each target that was deleted
-// before the log applied the message.
-func (c *localConn) countMissing(s *outgoing, out *store.Outcome) {
-	if to := s.msg.Destination; !s.hasTargets() {
-		c.master.notEnqueued(ledger.NoRoute, to, c.master.ledgerOf(to), s.msg, c)
-	}
-	for i, box := range s.boxes[:s.stored] {
-		if out != nil && (i >= len(out.Seqs) || out.Seqs[i] == 0) {
-			c.master.notEnqueued(ledger.DestinationDeleted, box.dest, box.topicLedger, s.msg, c)
-		}
-	}
-}
-
-func (s *outgoing) bodySize() int { return max(s.missing, len(s.msg.Body)) }
-
-// missed reports whether a target queue was deleted as inactive just before the message was
-// applied.
-func (s *outgoing) missed(out *store.Outcome) bool {
-	if out == nil {
-		return false
-	}
-	for i, box := range s.boxes[:s.stored] {
-		if i < len(out.Seqs) && out.Seqs[i] == 0 && box.lastUse.ended() {
-			return true
-		}
-	}
-	return out.Code == store.NoQueue && s.stored > 0 && s.boxes[0].lastUse.ended()
 }
 
 // arrive posts the stored positions of a message to the shards, and returns the number of mailboxes
@@ -604,31 +356,4 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 		shard.arriveOffline(s.msg, s.missing, copies)
 	}
 	return n
-}
-
-// A storedCopy is the position of a message in one mailbox.
-type storedCopy struct {
-	box  *mailbox
-	lane uint8
-	seq  uint64
-}
-
-// arriveOffline posts the copies for many mailboxes without consumers as one event. A mailbox gets a
-// machine only if it has work for one, because the machines would take more memory than the copies.
-func (s *shard) arriveOffline(m *message.Message, missing int, copies []storedCopy) {
-	s.inbox.post(event{kind: evFunc, call: func() {
-		now := s.now()
-		for i, c := range copies {
-			box, p := c.box, c.box.policy()
-			if box.machine == nil && len(box.browsers) == 0 && !p.Advise.Delivery && p.Overflow != policy.OverflowDropOldest {
-				box.tail = max(box.tail, c.seq)
-				s.expireLater(box, m.Expiration, now)
-			} else {
-				s.handle(&event{kind: evArrive, box: box, msg: m, missing: missing, lane: c.lane, seq: c.seq})
-			}
-			if i%roundEvents == roundEvents-1 {
-				s.dispatch()
-			}
-		}
-	}})
 }

@@ -3,6 +3,7 @@ package master
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"sync"
 
@@ -243,4 +244,29 @@ func (s *outgoing) seen(known func(forwardedKey) bool) bool {
 // resent records a message that needs no log entry, and reports whether it was sent before.
 func (d *duplicates) resent(s *outgoing) bool {
 	return d.forwarded.resent(s) || d.clients.resent(s)
+}
+
+// errNumberUsed means that the store reported a duplicate for a message whose Producer has New set.
+var errNumberUsed = errors.New("an earlier message has the same sequence number")
+
+// sendUnchecked proposes a message again without duplicate detection.
+func (o *op) sendUnchecked() {
+	o.send.producer, o.send.msg = broker.Producer{}, o.c.master.identities.asCopy(o.send.msg)
+	var b store.Batch
+	o.send.addTo(o.c.master, &b)
+	o.send.tag.addTo(&b)
+	o.c.master.propose(&b, o.outcome)
+}
+
+// avoidUsedNumber gives a message a new identity if an earlier client has used its number. The store learns the number
+// of a prepared message only at its commit, and would then drop that message. Only a transaction looks up the stored
+// numbers, because it cannot repeat one of its sends as op.sendUnchecked does.
+func (d *duplicates) avoidUsedNumber(s *outgoing, transacted bool) {
+	p := &s.producer
+	if p.Name == "" || p.Forwarded {
+		return
+	}
+	if d.master.branches.hasMessage(s.msg) || transacted && p.New && d.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
+		s.producer, s.msg = broker.Producer{}, d.master.identities.asCopy(s.msg)
+	}
 }

@@ -1,8 +1,11 @@
 package master
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // An outgoing is a message that is being sent, either in an op or in a transaction.
@@ -96,4 +99,26 @@ func (s *outgoing) logged() bool {
 		return true
 	}
 	return s.needsVolatileTarget()
+}
+
+func (s *outgoing) bodySize() int { return max(s.missing, len(s.msg.Body)) }
+
+// lane returns the lane of the stored copy in boxes[i].
+func (s *outgoing) lane(i int) uint8 {
+	if s.lanes != nil {
+		return s.lanes[i]
+	}
+	return s.boxes[i].lane(s.msg)
+}
+
+// targets appends the store targets of the message.
+func (s *outgoing) targets(to []store.Target) []store.Target {
+	to = slices.Grow(to, s.stored)
+	for i, box := range s.boxes[:s.stored] {
+		to = append(to, store.Target{Queue: box.id, Lane: store.Lane(s.lane(i))})
+	}
+	if s.needsVolatileTarget() {
+		to = append(to, volatileTarget)
+	}
+	return to
 }

@@ -14,6 +14,34 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
+// withoutForgeries removes the headers that only a broker may set, and sets the user id if that is configured.
+func (c *localConn) withoutForgeries(m *message.Message) *message.Message {
+	m = c.stripForgedAdvisory(c.stripForgedOrigin(c.master.advisor.stripForeign(m)))
+	if c.master.cfg.UserIDs {
+		m = c.withUserID(m)
+	}
+	return m
+}
+
+// rewrite returns m, the checked message of s, with the headers that are stored. It also sets s.retain.
+func (c *localConn) rewrite(s *outgoing, m *message.Message) *message.Message {
+	if s.producer.Forwarded {
+		m = c.withOwners(m)
+	} else if c.migrates() && !policy.IsMigrationQueue(m.Destination) {
+		m = withJobOwner(m, "") // the job is gone, or has a new id
+	}
+	if rules := c.master.rules(); rules.stamped && s.only == nil && !policy.IsMigrationQueue(m.Destination) {
+		m = rules.stamp(m, c)
+	}
+	if (s.only == nil || m.Destination.Kind == message.Topic) && c.master.retained.retains(m) { // a fixed queue leads to no topic
+		s.retain, m = true, m.Without(broker.PropRetain)
+	}
+	if m.Wire != nil && m.Wire.Compressed {
+		m = withInflateLimit(m, c.master.cfg.Limits.InflatedSize)
+	}
+	return m
+}
+
 // withInflateLimit returns a copy of a compressed message that records how large its inflated body may be.
 func withInflateLimit(m *message.Message, limit int) *message.Message {
 	w := *m.Wire

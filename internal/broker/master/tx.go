@@ -72,6 +72,23 @@ func (c *localConn) begin() (*transaction, error) {
 	return tx, nil
 }
 
+// sendIn is sendTo for a transaction. It accepts and routes the message, and the commit continues with routing. The commit
+// also reports the connection's limitRefusal, in request order.
+func (c *localConn) sendIn(tx *transaction, s outgoing, done func(error)) error {
+	var journaled int64 // an edge keeps a transacted message as it was before accept
+	if c.Info().Node != "" {
+		journaled = int64(s.msg.Size())
+	}
+	if answered, err := c.accept(&s, done); answered || err != nil {
+		return err
+	}
+	if err := c.route(&s); err != nil {
+		return err
+	}
+	s.shared = nil // a commit does not merge routes
+	return tx.send(s, max(journaled-s.size, 0), done)
+}
+
 // send adds a message to the transaction. The extra bytes count only toward the limits of open transactions.
 func (t *transaction) send(s outgoing, extra int64, done func(error)) error {
 	t.mu.Lock()
@@ -306,7 +323,7 @@ func (g *txWork) log(ms *master) *store.Batch {
 	}
 	for i := range g.sends {
 		if s := &g.sends[i]; s.logged() {
-			s.log(ms, b)
+			s.addTo(ms, b)
 			if g.bytes > largeTransaction {
 				s.unload()
 			}
@@ -374,19 +391,6 @@ func (t *transaction) admit(g *txWork) (err error) {
 	defer t.c.admitting.Add(-1)
 	g.admitted, err = t.c.admit("commit", t.principal, sends, g.acks)
 	return err
-}
-
-// avoidUsedNumber gives a message a new identity if an earlier client has used its number. The store learns the number
-// of a prepared message only at its commit, and would then drop that message. Only a transaction looks up the stored
-// numbers, because it cannot repeat one of its sends as op.sendUnchecked does.
-func (d *duplicates) avoidUsedNumber(s *outgoing, transacted bool) {
-	p := &s.producer
-	if p.Name == "" || p.Forwarded {
-		return
-	}
-	if d.master.branches.hasMessage(s.msg) || transacted && p.New && d.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
-		s.producer, s.msg = broker.Producer{}, d.master.identities.asCopy(s.msg)
-	}
 }
 
 // applyCommit applies the effects of a commit: the arrivals in send order, and then the
