@@ -275,7 +275,10 @@ func (ms *master) observe(e Event) {
 
 // adviseQueue emits NoConsumers for a non-persistent message to a queue without consumers.
 func (c *localConn) adviseQueue(s *outgoing, box *mailbox) {
-	if box.policy().Advise.IfNoConsumers && !s.msg.Persistent && box.durable == nil && len(box.consumers()) == 0 {
+	if !box.policy().Advise.IfNoConsumers || s.msg.Persistent {
+		return
+	}
+	if box.durable == nil && len(box.consumers()) == 0 {
 		c.master.observe(Event{Kind: NoConsumers, Destination: box.dest, Conn: c, Message: s.msg})
 	}
 }
@@ -371,7 +374,7 @@ func (a *advisor) forward(e *Event, topic message.Destination) (kept bool) {
 		if !c.Covers(topic) {
 			continue
 		}
-		kept = kept || c.Unmatched && c.unmatched(m, nil) || !c.Unmatched && !c.ForwardOnly
+		kept = kept || c.keeps(m)
 		for k, f := range c.Forward {
 			if selects(c.filters[k], m) && !slices.Contains(targets, f.Destination) {
 				targets = append(targets, f.Destination)

@@ -47,8 +47,8 @@ func (a *advisor) init(ms *master) {
 
 // enqueue queues an event for publication. It does not block.
 func (a *advisor) enqueue(e Event) {
-	comes := e.Kind == ConsumerAdded && e.Consumer.advised != 0 && !e.update
-	if !comes && (!a.wants(&e) || broker.IsAdvisory(e.Destination)) || a.off {
+	needed := e.addsWatcher() || a.wants(&e) && !broker.IsAdvisory(e.Destination)
+	if !needed || a.off {
 		return
 	}
 	if m := e.Message; m != nil && (m.Type == advisoryType || broker.IsAdvisory(m.Original)) {
@@ -66,6 +66,19 @@ func (a *advisor) enqueue(e Event) {
 		return
 	}
 	a.inbox.post(e)
+}
+
+// addsWatcher reports whether the event announces a new consumer of advisories.
+func (e *Event) addsWatcher() bool {
+	return e.Kind == ConsumerAdded && e.Consumer.advised != 0 && !e.update
+}
+
+// startsReplay reports whether the event's consumer now receives the advisories about the current state.
+func (e *Event) startsReplay() bool {
+	if e.replays {
+		return true
+	}
+	return e.virtual == nil && e.addsWatcher() && !e.Consumer.replaysLater
 }
 
 // wants reports whether a subscription or a composite topic may match the subject of an event.
@@ -113,13 +126,16 @@ func (a *advisor) handle(e *Event) {
 	if e.virtual != nil && a.master.advisor.recreated(e) {
 		return
 	}
-	if e.replays || e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 && !e.update && !e.Consumer.replaysLater {
+	if e.startsReplay() {
 		a.replay(e.Consumer)
 		if e.Consumer.replayDone != nil {
 			a.signalReplayDone(e.Consumer)
 		}
 	}
-	if e.replays || broker.IsAdvisory(e.Destination) || e.Kind.ofProducer() && e.Destination.IsZero() && !a.master.cfg.AdviseAnonymous {
+	if e.replays || broker.IsAdvisory(e.Destination) {
+		return
+	}
+	if anonymous := e.Kind.ofProducer() && e.Destination.IsZero(); anonymous && !a.master.cfg.AdviseAnonymous {
 		return
 	}
 	to := advisoryTopic(e)

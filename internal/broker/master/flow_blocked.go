@@ -90,7 +90,8 @@ const ownBlockedBytes = 2 << 20
 // A refusal loses a send that requests no confirmation, so other connections do not count against it.
 func (u *usage) overBlockedLimit(s *outgoing, own, all int64) bool {
 	limit := u.master.share(limits.BlockedSendMemory)
-	return own > limit || s.kind != unconfirmedSend && own > ownBlockedBytes && all > limit
+	overShare := own > ownBlockedBytes && all > limit
+	return own > limit || overShare && s.kind != unconfirmedSend
 }
 
 // maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.
@@ -110,7 +111,8 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 		b.timeout, b.excess = 0, true
 	}
 	if b.timeout > 0 {
-		if s.mayBeResult() && b.timeout == defaultSendTimeout && c.isWorker() && !c.overdue.Load() {
+		result := s.mayBeResult() && b.timeout == defaultSendTimeout && c.isWorker()
+		if result && !c.overdue.Load() {
 			b.timeout = resultTimeout
 		}
 		b.timer = time.NewTimer(b.timeout)

@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A gate wakes the senders that wait for space in a mailbox.
@@ -129,7 +128,9 @@ func (b *mailbox) volume() volume {
 // must not displace an older one.
 func (b *mailbox) bounded(noDrop bool) bool {
 	switch p := b.policy(); {
-	case p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() || b.retained != nil:
+	case p.QueueMessages <= 0 && p.QueueBytes <= 0:
+		return false
+	case b.isTopicSubscriber() || b.retained != nil: // the limits are those of queues
 		return false
 	case p.Overflow == policy.OverflowDropOldest:
 		return noDrop || b.intake.cannotDrop()
@@ -269,28 +270,6 @@ func (rv reservation) release() {
 func (rv reservation) releaseAfterArrival() {
 	for box, v := range rv {
 		box.shard.inbox.post(event{kind: evFunc, call: reservation{box: v}.release})
-	}
-}
-
-// countPrepared adds (sign 1) or subtracts (sign -1) the sends of a prepared XA branch. Its commit
-// cannot be refused, so the sends occupy their queues and the store from the prepare on.
-func (bs *branches) countPrepared(touches []store.Touch, sign int64) {
-	for _, t := range touches {
-		const targetBytes = 16
-		further := len(t.Targets) - 1
-		if slices.Contains(t.Targets, volatileTarget) {
-			further--
-		}
-		further = max(further, 0)
-		bs.countMessage(&t, sign)
-		bs.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
-		bs.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
-		for _, to := range t.Targets {
-			if box := bs.master.boxOf(to.Queue); box != nil {
-				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})
-				box.gate.open()
-			}
-		}
 	}
 }
 
@@ -443,14 +422,18 @@ func (c *localConn) checkKeepable(op string, s *outgoing) error {
 	box := s.boxes[0]
 	ms, p := box.shard.master, box.policy()
 	measureStored(p, &e, s.msg)
-	if !oversized(p, &e) || s.producer.Forwarded || !local(s.msg, nil) || ms.duplicates.drops(s) {
+	if !oversized(p, &e) {
+		return nil
+	}
+	if bridged := s.producer.Forwarded || !local(s.msg, nil); bridged || ms.duplicates.drops(s) {
 		return nil
 	}
 	if !p.DeadLetter.Discards(e.Volatile, queue.Overflow) {
 		to := box.deadLetterDestination(&p.DeadLetter, box.dest.Name)
 		next := ms.policy(to)
 		passesOn := next.Overflow == policy.OverflowDropOldest && overflowFate(&ms.rules().Policies, &mailbox{dest: to}) != overflowDestroyed
-		if to.Kind != message.Queue || pendingVolume(&e, s.msg).fits(next) || ms.rules().applyTo(to) || passesOn {
+		tooSmall := to.Kind == message.Queue && !pendingVolume(&e, s.msg).fits(next)
+		if !tooSmall || ms.rules().applyTo(to) || passesOn {
 			return nil
 		}
 	}

@@ -6,17 +6,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/ledger"
-	"github.com/quorate/quorate/internal/broker/relaywire"
-	"github.com/quorate/quorate/internal/broker/session"
-	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // FreeSpace is the free disk space that senders may use, in bytes. The remaining space is reserved for
@@ -185,7 +177,7 @@ func (u *usage) run(ctx context.Context) func() {
 		looked := time.Now()
 		for {
 			period := usagePeriod
-			if u.blockedCount.Load() > 0 || u.store.scarce() || u.master.cfg.Spill != nil && u.temp.scarce() {
+			if u.blockedCount.Load() > 0 || u.scarce() {
 				period = scarcePeriod
 			}
 			t.Reset(period - time.Since(looked)) // wake-ups do not postpone the next refresh
@@ -200,6 +192,11 @@ func (u *usage) run(ctx context.Context) func() {
 			}
 		}
 	}
+}
+
+// scarce reports whether the space of the store or the spill is scarce.
+func (u *usage) scarce() bool {
+	return u.store.scarce() || u.master.cfg.Spill != nil && u.temp.scarce()
 }
 
 // scarce reports whether senders could use up the remaining space before the next refresh.
@@ -374,256 +371,5 @@ func (u *usage) warn(l *limit) {
 		u.warned[l.name] = step
 	case now < last-10:
 		u.warned[l.name] = step
-	}
-}
-
-const (
-	topHolders = 3           // number of destinations that an error names
-	holdersAge = time.Second // how long the list of the largest destinations is cached
-)
-
-// A holder is a destination with its share of a limit.
-type holder struct {
-	name  string
-	n     uint64
-	bytes bool // n counts bytes instead of messages
-}
-
-func (h holder) String() string {
-	unit := "messages"
-	if h.bytes {
-		unit = "bytes"
-	}
-	return fmt.Sprintf("%s (%d %s)", h.name, h.n, unit)
-}
-
-// A holdersCache caches the description of the largest holders of a limit.
-type holdersCache struct {
-	text string
-	at   time.Time
-}
-
-// heldBy describes the destinations that use most of a limit. The result is cached for holdersAge,
-// so that blocked senders share one scan.
-func (u *usage) heldBy(l *limit) string {
-	u.mu.Lock()
-	h, ok := u.topHolders[l.name]
-	u.mu.Unlock()
-	if ok && time.Since(h.at) < holdersAge {
-		return h.text
-	}
-	list := largestHolders(l.holders(u.master))
-	words := make([]string, len(list))
-	for i, h := range list {
-		words[i] = h.String()
-	}
-	h = holdersCache{strings.Join(words, ", "), time.Now()}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.topHolders[l.name] = h
-	return h.text
-}
-
-// largestHolders returns the topHolders largest holders, in descending order.
-func largestHolders(all []holder) []holder {
-	all = slices.DeleteFunc(all, func(h holder) bool { return h.n == 0 })
-	slices.SortFunc(all, func(a, b holder) int {
-		switch {
-		case a.n > b.n:
-			return -1
-		case a.n < b.n:
-			return 1
-		}
-		return strings.Compare(a.name, b.name)
-	})
-	return all[:min(len(all), topHolders)]
-}
-
-// storeHolders returns the store usage of each queue, of each durable subscription, and of the
-// scheduled messages.
-func storeHolders(ms *master) []holder {
-	var all []holder
-	for _, q := range ms.cfg.Store.Queues() {
-		name := "queue://" + q.Name
-		if q.Kind == store.KindSubscription {
-			name = durableName(q.Subscription)
-		}
-		all = append(all, holder{name, q.Bytes, true})
-	}
-	return append(all, holder{"scheduled messages", ms.cfg.Store.Usage().JobBytes, true})
-}
-
-func durableName(s *store.Subscription) string {
-	return fmt.Sprintf("the durable subscription %q of client %q", s.Name, s.Client)
-}
-
-// volatileHolders returns the number of non-persistent messages of each mailbox.
-func volatileHolders(ms *master) []holder {
-	return ms.usage.holders(func(c *counters) holder { return holder{n: uint64(max(c.volatile.Load(), 0))} })
-}
-
-// spillHolders returns the spilled bytes of each mailbox.
-func spillHolders(ms *master) []holder {
-	return ms.usage.holders(func(c *counters) holder { return holder{n: uint64(max(c.spilled.Load(), 0)), bytes: true} })
-}
-
-// holders applies measure to all mailboxes, including those of non-durable topic subscriptions, and
-// returns the non-zero results.
-func (u *usage) holders(measure func(*counters) holder) []holder {
-	var all []holder
-	add := func(b *mailbox, name func() string) {
-		if h := measure(&b.stats); h.n > 0 {
-			h.name = name()
-			all = append(all, h)
-		}
-	}
-	for _, b := range u.master.registry.boxes() {
-		if b.durable != nil {
-			add(b, func() string { return durableName(b.durable) })
-		} else {
-			add(b, b.dest.String)
-		}
-	}
-	for _, c := range u.master.conns.list() {
-		for _, s := range c.subscriptions() {
-			for _, l := range s.currentSources() {
-				if l.box.isTopicSubscriber() {
-					add(l.box, func() string { return fmt.Sprintf("a subscription of %s to %s", c.name(), s.spec.Destination) })
-				}
-			}
-		}
-	}
-	return all
-}
-
-// subscriptions returns the subscriptions of a connection.
-func (c *localConn) subscriptions() []*subscription {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := make([]*subscription, 0, len(c.mu.subs))
-	for s := range c.mu.subs {
-		all = append(all, s)
-	}
-	return all
-}
-
-// currentSources returns the sources of a subscription. The caller must not modify the slice.
-func (s *subscription) currentSources() []*source {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	return s.sources
-}
-
-// A subscriber that never returns must not use up the space that the publishers of other topics need. Its
-// non-persistent messages are discarded. Its persistent messages are confirmed, so their publishers are
-// blocked before all others.
-
-// The thresholds, in percent of a limit.
-const (
-	discardFrom   = 60 // usage at which offline subscriptions lose non-persistent messages
-	discardDownTo = 20 // their share that is never discarded
-	largeFrom     = 80 // usage of the store from which no subscription may exceed the free space
-	offlineFrom   = 95 // usage of the store from which no offline backlog may grow
-)
-
-// outlivesSubscriber reports whether the mailbox collects the messages of topics for an offline client.
-func (b *mailbox) outlivesSubscriber() bool {
-	return b.durable != nil && b.retained == nil || b.durable == nil && session.IsQueue(b.name)
-}
-
-// subscriptionLimit returns the store limit if a target of s must leave the remaining space to others.
-func (u *usage) subscriptionLimit(s *outgoing) *limit {
-	total := u.subscriptionTotal.Load()
-	free := u.subscriptionFree.Load()
-	usage := percent(total-free, total)
-	if usage < largeFrom {
-		return nil
-	}
-	targets := s.boxes[:s.stored]
-	if s.scheduled != nil { // the last firing of a job ignores this limit
-		targets = u.master.router.plannedSubscriptions(s.msg)
-	}
-	for _, box := range targets {
-		if !box.outlivesSubscriber() {
-			continue
-		}
-		q, _ := u.master.cfg.Store.Queue(box.id)
-		if q.Depth > 0 && (int64(q.Bytes) > free || usage >= offlineFrom && box.stats.consumers.Load() == 0) {
-			l := u.storeLimit()
-			l.why = fmt.Sprintf("the subscription %s has a backlog of %d bytes, and the remaining space is reserved for other destinations", broker.Clip(box.name), q.Bytes)
-			return l
-		}
-	}
-	return nil
-}
-
-// plannedSubscriptions returns the durable subscriptions and consumer queues that would store m now. It does not block.
-func (r *router) plannedSubscriptions(m *message.Message) (all []*mailbox) {
-	rt, err := r.plannedRoute(m.Destination)
-	if err != nil || !m.Persistent && !rt.persistent {
-		return nil
-	}
-	for _, l := range rt.legs {
-		switch {
-		case !l.takes(m):
-		case l.box != nil:
-			all = append(all, l.box)
-		case l.to.Kind == message.Topic:
-			all = append(all, r.master.registry.durablesOf(l.to.Name)...)
-		}
-	}
-	return slices.DeleteFunc(all, func(b *mailbox) bool { return !b.accepts(m, nil) })
-}
-
-// volatileLimit returns the usage and the limit of the space for non-persistent messages.
-func (u *usage) volatileLimit() (used, limit int64) {
-	if u.master.cfg.Spill == nil {
-		return u.memory.Load(), u.master.cfg.Limits.Memory
-	}
-	l := u.tempLimit()
-	return l.used + u.master.admission.unspilled.Load(), l.max
-}
-
-// measureSubscriptionSpace also subtracts the messages that the store does not have yet.
-func (u *usage) measureSubscriptionSpace() {
-	l := u.storeLimit()
-	u.subscriptionTotal.Store(l.max)
-	u.subscriptionFree.Store(l.max - l.used - u.master.admission.inFlight())
-}
-
-// checkOffline starts discardOffline if it is needed.
-func (u *usage) checkOffline() {
-	if used, limit := u.volatileLimit(); used > 0 && percent(used, limit) >= discardFrom && u.discarding.CompareAndSwap(false, true) {
-		u.master.wg.Go(func() {
-			defer u.discarding.Store(false)
-			u.master.usage.discardOffline(limit / 100 * discardDownTo)
-		})
-	}
-}
-
-// discardOffline halves the largest non-persistent backlogs of offline subscriptions, until all of them
-// together have at most keep bytes. It discards the oldest messages.
-func (u *usage) discardOffline(keep int64) {
-	ms := u.master
-	var all []relaywire.Pair[*mailbox, int64]
-	excess := -keep
-	for _, box := range ms.registry.boxes() {
-		if n := box.stats.volatileBytes.Load(); n > 0 && box.stats.consumers.Load() == 0 && box.outlivesSubscriber() {
-			all, excess = append(all, relaywire.PairOf(box, n)), excess+n
-		}
-	}
-	slices.SortFunc(all, func(a, b relaywire.Pair[*mailbox, int64]) int {
-		return cmp.Or(cmp.Compare(b.B, a.B), cmp.Compare(a.A.id, b.A.id))
-	})
-	for _, p := range all {
-		box := p.A
-		if excess <= 0 || p.B < all[0].B/2 || ms.ctx.Err() != nil {
-			return // the next measurement continues
-		}
-		if excess -= p.B / 2; box.stats.consumers.Load() == 0 {
-			half := Selection{Most: int(box.stats.volatile.Load()/2 + 1)}
-			z := &bulkOp{box: box, reason: ledger.OfflineSubscriber, memory: true, urgent: true}
-			_, _ = z.run(ms.ctx, "discard", half) // fails only if the mailbox or the term ends
-		}
 	}
 }

@@ -126,7 +126,8 @@ func (rt *route) recipients(m *message.Message, from *localConn) (boxes []*mailb
 // reachesTopic reports whether the rules lead m to a topic that is no mirror.
 func (r *router) reachesTopic(m *message.Message) bool {
 	rt, err := r.plannedRoute(m.Destination)
-	return err == nil && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTopic() && !l.mirrored && l.takes(m) })
+	publishes := func(l leg) bool { return l.to.Kind.IsTopic() && !l.mirrored && l.takes(m) }
+	return err == nil && slices.ContainsFunc(rt.legs, publishes)
 }
 
 // dropLoneMirrors removes the mirrors from the targets of a move or a copy that has no other suitable target. The caller

@@ -50,7 +50,13 @@ func (r *router) buildRoute(ctx context.Context, op string, d message.Destinatio
 // message needs it, so a missing permission or a limit does not fail the send. The broker's own
 // sends have neither check, and therefore create nothing.
 func (b *routeBuilder) list(ctx context.Context, op string, l leg, from *localConn) {
-	if b.dryRun || l.box != nil || !from.creator().limited || from.mayCreate(l.to) != nil || b.postpones(l) {
+	if b.dryRun || l.box != nil {
+		return
+	}
+	if permitted := from.creator().limited && from.mayCreate(l.to) == nil; !permitted {
+		return
+	}
+	if b.postpones(l) {
 		return
 	}
 	if l.to.Kind == message.Topic {
@@ -63,7 +69,10 @@ func (b *routeBuilder) list(ctx context.Context, op string, l leg, from *localCo
 // postpones reports whether a missing destination is left to the first message that arrives there, as
 // in ActiveMQ.
 func (b *routeBuilder) postpones(l leg) bool {
-	if l.box != nil || l.to.Kind.IsTemp() || b.needed == nil || b.needed(l) {
+	if l.box != nil || l.to.Kind.IsTemp() {
+		return false
+	}
+	if b.needed == nil || b.needed(l) {
 		return false
 	}
 	if box, t := b.master.registry.find(l.to); box != nil || t != nil {
@@ -240,6 +249,14 @@ func (l leg) next(to message.Destination, c condition) leg {
 // of that queue would lead there again.
 func (l *leg) collectsMirrors() bool { return l.mirrored && l.matched != "" }
 
+// passes reports whether a composite destination applies to the messages of l.
+func (l *leg) passes(c *composite) bool {
+	return c.Covers(l.to) && (l.matched == "" || reaches(c.Destination.Name, l.matched))
+}
+
+// hasServed reports whether l has passed a virtual topic that feeds the named queue.
+func (l *leg) hasServed(queue string) bool { return l.served != "" && reaches(l.served, queue) }
+
 // selecting returns c, which evaluates sel, for the headers that the messages of l have.
 func (l *leg) selecting(sel *selector.Selector, c condition) condition {
 	if !readsDestination(sel) {
@@ -303,7 +320,7 @@ func (p *planner) visit(l leg) error {
 		return err
 	}
 	l.arrives = l.condition
-	if !p.rules.applyTo(d) || l.collectsMirrors() && !p.rules.isComposite(d) || slices.Contains(p.path, d) {
+	if p.endsAt(&l) {
 		p.legs = append(p.legs, l)
 		return nil
 	}
@@ -340,6 +357,17 @@ func (p *planner) visit(l leg) error {
 	return nil
 }
 
+// endsAt reports whether no rule leads further from the destination of l.
+func (p *planner) endsAt(l *leg) bool {
+	switch {
+	case !p.rules.applyTo(l.to):
+		return true
+	case l.collectsMirrors() && !p.rules.isComposite(l.to):
+		return true
+	}
+	return slices.Contains(p.path, l.to)
+}
+
 // apply applies each matching rule of a stage by itself. A message passes the stage if no rule
 // matches, or if one of them keeps it. apply restricts l to those messages.
 func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
@@ -364,7 +392,7 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 	var kept []condition
 	for i := range p.rules.composites {
 		c := &p.rules.composites[i]
-		if c.Stage != stage || !c.Covers(l.to) || l.matched != "" && !reaches(c.Destination.Name, l.matched) {
+		if c.Stage != stage || !l.passes(c) {
 			continue
 		}
 		filters := make([]condition, len(c.Forward))
@@ -415,7 +443,7 @@ func (p *planner) copyToQueues(v *policy.VirtualTopic, topic leg) {
 		if p.rules.confines(topic.to.Name) && !v.Feeds(box.dest.Name) {
 			continue
 		}
-		if topic.mirrored && hasWildcard(box.dest.Name) && topic.served != "" && reaches(topic.served, box.dest.Name) {
+		if topic.mirrored && hasWildcard(box.dest.Name) && topic.hasServed(box.dest.Name) {
 			continue // the queue gets the message from the topic that precedes the mirror
 		}
 		var c condition
@@ -458,7 +486,9 @@ func (r *router) planRoute(op string, d message.Destination) (*route, []*policy.
 		}
 	}
 	for _, l := range rt.legs { // a session prefers the topic that the sender has named
-		if others := rt.indirect[l.to]; l.from == d && len(others) > 0 && others[0].from != d && session.IsQueue(l.to.Name) {
+		others := rt.indirect[l.to]
+		outranked := len(others) > 0 && others[0].from != d
+		if l.from == d && outranked && session.IsQueue(l.to.Name) {
 			rt.indirect[l.to] = slices.Insert(others, 0, l)
 		}
 	}
@@ -493,8 +523,7 @@ func (r *router) copyIn(d message.Destination, m *message.Message) *message.Mess
 // the headers of the result are final.
 func (r *router) addressed(d message.Destination, m *message.Message, client bool) (_ *message.Message, asSent bool) {
 	sent, v := m.Destination, &r.master.rules().Virtual
-	if sent == d || len(v.Composites) == 0 && v.Mirror == nil && !sent.Composite() && m.Original.IsZero() &&
-		!slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return !t.Original }) {
+	if sent == d || keepsHeaders(v, m) {
 		return m, false
 	}
 	rt, err := r.plannedRoute(sent)
@@ -516,6 +545,17 @@ func (r *router) addressed(d message.Destination, m *message.Message, client boo
 		c.Destination = d
 	}
 	return &c, false
+}
+
+// keepsHeaders reports whether addressed leaves every copy of m unchanged, so that it needs no route.
+func keepsHeaders(v *policy.Virtual, m *message.Message) bool {
+	if len(v.Composites) > 0 || v.Mirror != nil {
+		return false
+	}
+	if m.Destination.Composite() || !m.Original.IsZero() {
+		return false
+	}
+	return !slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return !t.Original })
 }
 
 // asDelivered returns m with the headers that an application sees in its copy in d.

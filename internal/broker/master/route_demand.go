@@ -11,9 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
-	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -31,13 +29,19 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []br
 	}
 	for _, other := range c.master.conns.list() {
 		for _, s := range other.subscriptions() {
-			if spec := s.spec; spec.Destination.Kind == message.Topic && !spec.IsDurable() && !isPlaceholder(&spec) && !broker.IsAdvisory(spec.Destination) && c.mayWatch(spec.Destination) {
+			if spec := s.spec; isNonDurableDemand(&spec) && c.mayWatch(spec.Destination) {
 				spec.ID, spec.Value = s.ID(), nil
 				consumers = append(consumers, spec)
 			}
 		}
 	}
 	return durables, consumers
+}
+
+// isNonDurableDemand reports whether a consumer takes the messages of an application's topic without a durable subscription.
+func isNonDurableDemand(s *broker.Spec) bool {
+	ofApplication := s.Destination.Kind == message.Topic && !broker.IsAdvisory(s.Destination)
+	return ofApplication && !s.IsDurable() && !isPlaceholder(s)
 }
 
 // mayWatch reports whether the connection may read the advisories about a topic's consumers. It needs no
@@ -197,8 +201,10 @@ func (a *advisor) virtualEvents(rules *ruleSet, e *Event, reader *broker.Princip
 		return nil
 	}
 	takes := func(d message.Destination) bool {
-		return (d.Kind != message.Queue || wildcard.Permits(filter, d.Name)) &&
-			(reader == nil || reader.Guard.Check(reader.User, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil)
+		if d.Kind == message.Queue && !wildcard.Permits(filter, d.Name) {
+			return false
+		}
+		return reader == nil || reader.Guard.Check(reader.User, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil
 	}
 	for _, d := range rules.virtualSources(e.Destination, takes) {
 		if e.Durable != nil && d.Kind != message.Topic {
@@ -277,12 +283,13 @@ func (rs *ruleSet) directSources(of message.Destination, takes func(target messa
 				continue // no message can be sent to it
 			}
 			for _, to := range forwards {
-				dotted := to.Name // r.dotted would take the registry's lock
+				dotted := to.Name // master.dotted would take the registry's lock
 				if separators := rs.Virtual.PathSeparators; separators != "" {
 					dotted = broker.JoinWithDots(to.Name, separators)
 				}
 				add(c.Destination, func(d message.Destination) bool {
-					return d.Kind == to.Kind && (d.Name == to.Name || wildcard.Overlap(d.Name, dotted)) && takes(message.Destination{Kind: to.Kind, Name: dotted})
+					overlaps := d.Kind == to.Kind && (d.Name == to.Name || wildcard.Overlap(d.Name, dotted))
+					return overlaps && takes(message.Destination{Kind: to.Kind, Name: dotted})
 				})
 			}
 		}
@@ -369,11 +376,6 @@ func (c *localConn) VirtualTopicDemand() (consumers []broker.Spec) {
 	return consumers
 }
 
-// In a network of brokers, a message is normally not forwarded back to a broker that it came from.
-// If its consumer moves to that broker, the message is stranded. The policy can therefore allow the
-// replay of messages while no local consumer is served, as ActiveMQ's
-// conditionalNetworkBridgeFilterFactory does.
-
 // IsOrdinaryQueue reports whether a bridge's wildcard subscription serves a queue as well as one with its name would. It
 // does not create the consumer queue of a virtual topic, and it cannot ask for the replay of a single queue.
 func (b *Broker) IsOrdinaryQueue(name string) bool {
@@ -393,10 +395,12 @@ func (b *Broker) IsExclusiveQueue(name string) bool {
 		return false
 	}
 	all := &ms.rules().Policies
-	return all.For(message.Destination{Kind: message.Queue, Name: name}).AllExclusive ||
-		wildcard.IsPattern(name) && slices.ContainsFunc(all.Entries, func(e policy.Entry) bool {
-			return e.Policy.AllExclusive && e.Kind != message.Topic && wildcard.Overlap(e.Pattern, name)
-		})
+	if all.For(message.Destination{Kind: message.Queue, Name: name}).AllExclusive {
+		return true
+	}
+	return wildcard.IsPattern(name) && slices.ContainsFunc(all.Entries, func(e policy.Entry) bool {
+		return e.Policy.AllExclusive && e.Kind != message.Topic && wildcard.Overlap(e.Pattern, name)
+	})
 }
 
 // FetchesReplies reports whether a bridge of the broker with that ID learns of a temporary destination, and so will
@@ -415,90 +419,4 @@ func (b *Broker) FetchesReplies(brokerID string, d message.Destination) bool {
 	t, _ := ms.advisor.subscribers(advisoryTopic(&Event{Kind: DestinationAdded, Destination: d}))
 	via := message.FormatBrokerPath(brokerID)
 	return slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.conn.Info().Via == via })
-}
-
-// replay switches the consumers of other brokers between their normal selector and their replay
-// selector, as the policy requires.
-func (b *mailbox) replay(now int64) {
-	all, owner := b.consumers(), b.machine.Owner()
-	servedHere := func(l *source) bool { return l.sub.spec.Via == "" && (owner == nil || owner == l.consumer) }
-	switch {
-	case !b.policy().Replay || slices.ContainsFunc(all, servedHere):
-		if b.remoteOnlySince == 0 {
-			return // nothing has changed
-		}
-		b.remoteOnlySince = 0
-	case b.remoteOnlySince == 0:
-		b.remoteOnlySince = now
-	}
-	replays := b.remoteOnlySince > 0 && b.replayAt(now) == 0
-	var routes []*source
-	for _, l := range all {
-		if l.added && l.sub.replay != nil {
-			routes = append(routes, l)
-		}
-	}
-	slices.SortStableFunc(routes, func(a, b *source) int { return a.distance() - b.distance() })
-	var shortest, shorter []*selector.Selector // of the shortest route for each selection
-	seen := map[string]bool{}
-	for i, l := range routes {
-		if i > 0 && routes[i-1].distance() < l.distance() {
-			shorter = shortest
-		}
-		if key := l.selection(); replays && !seen[key] {
-			seen[key], shortest = true, append(shortest, l.sub.replay)
-		}
-		nearer := shorter
-		if l.consumer.Exclusive { // no other route is served, and this one leads to an older subscription
-			nearer = nil
-		}
-		if l.replays != replays || !slices.Equal(l.nearer, nearer) {
-			l.replays, l.nearer = replays, nearer
-			l.reselect()
-		}
-	}
-}
-
-// distance returns the number of brokers between a bridge's subscription and its consumer.
-func (l *source) distance() int { return strings.Count(l.sub.spec.Via, ",") }
-
-// selection returns the start of the replay selector, which all routes to one consumer share.
-func (l *source) selection() string {
-	start, _, _ := strings.Cut(l.sub.spec.Replay, message.BrokerPath)
-	return start
-}
-
-// detourHops is the value of furtherHops from which a message is replayed only along the shortest route. Until then
-// it can take any route, because the nearest consumer may be stuck.
-const detourHops = 3
-
-// reselect applies replays and nearer. A replay ignores the hop limit, so it must eventually bring a message closer to a
-// consumer. Otherwise two brokers would exchange the backlog of a third one without end.
-func (l *source) reselect() {
-	b, sel := l.box, l.sub.selector
-	if l.replays {
-		sel = l.sub.replay
-	}
-	text, match := sel.String(), b.matcher(sel)
-	if len(l.nearer) > 0 {
-		normal, replay := b.matcher(l.sub.selector), match
-		text += "\x00" + l.sub.selector.String()
-		var nearer []func(*queue.Entry) bool
-		for _, o := range l.nearer {
-			text, nearer = text+"\x00"+o.String(), append(nearer, b.matcher(o))
-		}
-		match = func(e *queue.Entry) bool {
-			return normal(e) || replay(e) && (furtherHops(e.Value.(*message.Message)) < detourHops ||
-				!slices.ContainsFunc(nearer, func(selects func(*queue.Entry) bool) bool { return selects(e) }))
-		}
-	}
-	b.machine.Reselect(l.consumer, text, match)
-}
-
-// replayAt returns the time at which a pending replay starts, or 0 if no replay is pending.
-func (b *mailbox) replayAt(now int64) int64 {
-	if at := b.remoteOnlySince + b.policy().ReplayDelay.Milliseconds(); b.remoteOnlySince > 0 && now < at {
-		return at
-	}
-	return 0
 }

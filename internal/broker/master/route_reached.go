@@ -21,7 +21,8 @@ const (
 // withReached returns m with a record of the named topics.
 func withReached(m *message.Message, names ...string) *message.Message {
 	c := *withoutReached(m)
-	if c.Blank |= message.ReachedKnown; len(names) == 0 || len(names) == 1 && c.Destination == message.Topics(names[0]) || slices.Equal(names, namedTopics(m)) {
+	c.Blank |= message.ReachedKnown
+	if len(names) == 0 || namesExactly(m, names) {
 		return &c
 	}
 	return c.With(message.ReachedProperty, strings.Join(names, ","))
@@ -47,6 +48,11 @@ func namedTopics(m *message.Message) (names []string) {
 	return names
 }
 
+// namesExactly reports whether names are the namedTopics of m. It allocates nothing for a single topic.
+func namesExactly(m *message.Message, names []string) bool {
+	return len(names) == 1 && m.Destination == message.Topics(names[0]) || slices.Equal(names, namedTopics(m))
+}
+
 // reachedOnlyNamed reports whether the record of m consists of its namedTopics.
 func reachedOnlyNamed(m *message.Message) bool {
 	_, listed := m.Property(message.ReachedProperty)
@@ -66,7 +72,8 @@ func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget) *me
 			names, size = append(names, d.Name), size+len(d.Name)+1
 		}
 	}
-	if len(names) > fewTopics && len(boxes) > 0 && size > maxRecordBytes/len(boxes) && !slices.Equal(names, namedTopics(m)) {
+	wide := len(names) > fewTopics && len(boxes) > 0 && size > maxRecordBytes/len(boxes)
+	if wide && !slices.Equal(names, namedTopics(m)) {
 		wildcards := slices.DeleteFunc(slices.Clone(boxes), func(b *mailbox) bool { return !b.wildcard })
 		names = slices.DeleteFunc(names, func(name string) bool {
 			return !slices.ContainsFunc(wildcards, func(b *mailbox) bool { return b.subscribesTo(name) })
@@ -178,7 +185,9 @@ func (b *mailbox) subscribedAmong(topics []string) (names []string) {
 func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 	sent := m.Destination
 	var names []string
-	if sent.Kind == message.Topic && !sent.Composite() && (!b.wildcard && sent == b.dest || reachedOnlyNamed(m)) {
+	oneTopic := sent.Kind == message.Topic && !sent.Composite()
+	own := !b.wildcard && sent == b.dest
+	if oneTopic && (own || reachedOnlyNamed(m)) {
 		if b.wildcard || b.subscribesTo(sent.Name) {
 			return sent
 		}

@@ -19,7 +19,10 @@ func (rs *ruleSet) isComposite(d message.Destination) bool {
 // applyTo reports whether any rule covers d.
 func (rs *ruleSet) applyTo(d message.Destination) bool {
 	v := &rs.Virtual
-	return !policy.IsMigrationQueue(d) && (v.Mirror.Covers(d) || rs.isComposite(d) || slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return t.Covers(d) }))
+	if policy.IsMigrationQueue(d) {
+		return false
+	}
+	return v.Mirror.Covers(d) || rs.isComposite(d) || slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return t.Covers(d) })
 }
 
 // consumerQueues returns the queues that receive the messages of a virtual topic. A queue name with
@@ -75,6 +78,14 @@ func compile(all []policy.Composite) ([]composite, error) {
 		}
 	}
 	return out, nil
+}
+
+// keeps reports whether the composite destination itself receives a message.
+func (c *composite) keeps(m *message.Message) bool {
+	if c.Unmatched {
+		return c.unmatched(m, nil)
+	}
+	return !c.ForwardOnly
 }
 
 // unmatched is the condition that no filter of the composite destination matches a message.

@@ -34,7 +34,9 @@ func (rs *ruleSet) inherited(d message.Destination) (all []*policy.Entry) {
 	}
 	own := rs.Policies.EntryFor(d)
 	for i := range rs.Policies.Entries {
-		if e := &rs.Policies.Entries[i]; e != own && (e.Kind == 0 || e.Kind == d.Kind) && reachesPart(e.Pattern, d.Name) {
+		e := &rs.Policies.Entries[i]
+		sameKind := e.Kind == 0 || e.Kind == d.Kind
+		if e != own && sameKind && reachesPart(e.Pattern, d.Name) {
 			all = append(all, e)
 		}
 	}
@@ -59,7 +61,10 @@ func (rs *ruleSet) confined(d message.Destination) message.Destination {
 	diverts := func(c policy.Composite) bool {
 		return c.Destination.Kind == d.Kind && reachesPart(c.Destination.Name, d.Name)
 	}
-	if rs.confines(d.Name) && (d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts)) {
+	if !rs.confines(d.Name) {
+		return d
+	}
+	if d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts) {
 		d.Name = wildcard.Literal(d.Name)
 	}
 	return d
@@ -167,7 +172,8 @@ func (s *subscription) wildcardQueues(d message.Destination) (all []*mailbox) {
 // borrows reports whether wildcardQueues applies to d. Browsers, migrations and the consumers of virtual
 // topics need the messages of exactly one queue.
 func (s *subscription) borrows(virtual virtualTopics, d message.Destination) bool {
-	return d.Kind == message.Queue && !hasWildcard(d.Name) && !virtual.feed(d) && !s.conn.isTool() && !s.spec.Browser
+	ordinaryQueue := d.Kind == message.Queue && !hasWildcard(d.Name) && !virtual.feed(d)
+	return ordinaryQueue && !s.conn.isTool() && !s.spec.Browser
 }
 
 // isApplication reports whether the consumer belongs neither to a bridge nor to the broker's own tools.
@@ -289,7 +295,8 @@ func (ms *master) checkConsumers(next virtualTopics) error {
 // change. The registry's lock is held.
 func (s *subscription) changesMeaning(d message.Destination, old, next virtualTopics) bool {
 	ms, watches := s.conn.master, old.watches(d)
-	createsQueue := watches && !old.feed(d) && next.feed(d) && s.isApplication() && !s.spec.Browser
+	becomesConsumerQueue := watches && !old.feed(d) && next.feed(d)
+	createsQueue := becomesConsumerQueue && s.isApplication() && !s.spec.Browser
 	gainsAlias := func(queue string) bool {
 		return s.conn.authEnabled() && slices.ContainsFunc(ms.queueAliases(next, queue), func(alias string) bool {
 			return !slices.Contains(ms.queueAliases(old, queue), alias)

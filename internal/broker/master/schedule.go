@@ -237,7 +237,8 @@ func (s *scheduler) occurrenceOf(m *message.Message, j *store.Job, plan *schedul
 		c.Expiration = addMillis(c.Expiration, now-c.Timestamp)
 		c.Timestamp = now
 	}
-	if s.master.precedesRestore(j.Due) || plan.Cron == "" && plan.Repeat > 0 && s.ids.isRestored(j.ID) { // such a series resumes where it was
+	counted := plan.Cron == "" && plan.Repeat > 0 // such a series resumes where it was
+	if s.master.precedesRestore(j.Due) || counted && s.ids.isRestored(j.ID) {
 		return asResent(&c)
 	}
 	return &c

@@ -215,7 +215,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 	o := occurrence{s: s, job: j.JobPos, dest: m.Destination}
 	err = o.prepare(j, m, plan)
 	switch {
-	case errors.Is(err, store.ErrNoJob), errors.Is(err, store.ErrLost): // removed since the page was read, or reported by the store
+	case isJobGone(err):
 		s.complete(j.JobPos)
 		return true
 	case errors.Is(err, store.ErrCorrupt): // another node may supply the body
@@ -248,6 +248,11 @@ func readJob(j *store.Job) (*message.Message, *schedule.Plan, error) {
 	}
 	plan, err := schedule.Decode(j.Spec)
 	return m, plan, err
+}
+
+// isJobGone reports whether err means that a job was removed since its page was read, or that the store has reported its loss.
+func isJobGone(err error) bool {
+	return errors.Is(err, store.ErrNoJob) || errors.Is(err, store.ErrLost)
 }
 
 // An occurrence is one firing of a job.
@@ -299,7 +304,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	if err = refused; err == nil {
 		err = o.admit("deliver a scheduled message", &send)
 	}
-	if err != nil && !errors.Is(err, errJobWaits) && !broker.EndsConnection(err) && ms.ctx.Err() == nil {
+	if err != nil && !o.mayRetry(err) {
 		if ms.host.ShouldLog("unroutable " + m.Destination.Name) {
 			ms.cfg.Logger.Warn("Cannot send a scheduled message to its destination", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 		}
@@ -323,6 +328,11 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	o.send = send
 	o.fire.Header, o.fire.Targets = send.msg.AppendHeader(nil), send.targets(nil)
 	return nil
+}
+
+// mayRetry reports whether this master or the next one may yet deliver the message that err has refused.
+func (o *occurrence) mayRetry(err error) bool {
+	return errors.Is(err, errJobWaits) || broker.EndsConnection(err) || o.s.master.ctx.Err() != nil
 }
 
 // routesLetter reports whether the rules apply to the job's dead letter. They must lead to a stored copy. No rule

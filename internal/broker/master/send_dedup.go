@@ -65,8 +65,10 @@ func (d *duplicates) hasStored(p *broker.Producer) bool {
 		return false
 	}
 	keys := d.master.cfg.Store
-	_, seen := keys.HasSequence(p.Name, p.Sequence)
-	return seen && p.Sequence != 0 || p.ID != "" && keys.HasSentID(p.ID)
+	if _, seen := keys.HasSequence(p.Name, p.Sequence); seen && p.Sequence != 0 {
+		return true
+	}
+	return p.ID != "" && keys.HasSentID(p.ID)
 }
 
 // Clients choose their own producer names and duplicate ids. The store therefore gets a digest that
@@ -266,7 +268,8 @@ func (d *duplicates) avoidUsedNumber(s *outgoing, transacted bool) {
 	if p.Name == "" || p.Forwarded {
 		return
 	}
-	if d.master.branches.hasMessage(s.msg) || transacted && p.New && d.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
+	mustBeNew := transacted && p.New
+	if d.master.branches.hasMessage(s.msg) || mustBeNew && d.hasStored(&broker.Producer{Name: p.Name, Sequence: p.Sequence}) {
 		s.producer, s.msg = broker.Producer{}, d.master.identities.asCopy(s.msg)
 	}
 }

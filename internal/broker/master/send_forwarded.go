@@ -191,7 +191,8 @@ const maxMergedHops = 16
 // mergeRoutes adds the reach to the keys of an admitted topic message, and hides the message from the recipients that have
 // a copy. It flags a message of which a queue has a copy from another route.
 func (d *duplicates) mergeRoutes(s *outgoing) {
-	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && (s.stored > 0 || s.logsOnlyKeys()) {
+	storesKeys := s.stored > 0 || s.logsOnlyKeys()
+	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && storesKeys {
 		if reached := s.reach(); reached != reachedDurable {
 			s.producer = s.shared.after(d, furtherHops(s.msg), reached)
 		}
@@ -243,7 +244,10 @@ func (d *duplicates) meetsOriginal(s *outgoing) bool {
 		return false
 	}
 	here, before := digestOf(m.JMSMessageID(), routedHere), digestOf(m.JMSMessageID(), routedBefore)
-	meets := original && keys.knows(before) || copied && (keys.knows(here) || d.storedFor(s, m.Original))
+	meets := original && keys.knows(before)
+	if !meets && copied {
+		meets = keys.knows(here) || d.storedFor(s, m.Original)
+	}
 	if original {
 		keys.add(here)
 	}
@@ -285,9 +289,11 @@ func (d *duplicates) unserved(s *outgoing) (stored *broker.Producer, boxes []*ma
 		return nil, nil, nil
 	}
 	hops, owed := furtherHops(s.msg), reached != reachedDurable && !s.shared.orphan
-	relays := hops < fewest || hops == fewest && owed && s.shared.resent
+	repeats := hops == fewest && owed && s.shared.resent
+	relays := hops < fewest || repeats
 	for _, b := range s.boxes[:s.stored] {
-		if relays && b.ofBridge() || owed && b.ofDurableSubscriber() && b.subscribesToAny(s.msg.Destination) {
+		lacks := owed && b.ofDurableSubscriber() && b.subscribesToAny(s.msg.Destination)
+		if lacks || relays && b.ofBridge() {
 			boxes = append(boxes, b)
 		}
 	}
@@ -357,24 +363,28 @@ func (d *duplicates) storedBefore(p broker.Producer) bool {
 func (c *localConn) mayDiscard(d message.Destination) bool {
 	now, rules, last := permit{c.Principal.Load(), d}, c.master.rules(), &c.pipe.discardPermit
 	if last.permit != now || last.rules != rules.serial {
-		*last = discardPermit{now, rules.serial, c.mayDiscardAt(d) && (!rules.applyTo(d) && !d.Composite() || c.mayDiscardCopies(d))}
+		hasCopies := rules.applyTo(d) || d.Composite()
+		*last = discardPermit{now, rules.serial, c.mayDiscardAt(d) && (!hasCopies || c.mayDiscardCopies(d))}
 	}
 	return last.allowed
 }
 
 // mayDiscardAt is mayDiscard without the routing rules.
 func (c *localConn) mayDiscardAt(d message.Destination) bool {
-	return c.mayAll(access.Delete, d) == nil || !d.Kind.IsTopic() && !d.Composite() && c.mayAll(access.Read, d) == nil
+	oneQueue := !d.Kind.IsTopic() && !d.Composite()
+	return c.mayAll(access.Delete, d) == nil || oneQueue && c.mayAll(access.Read, d) == nil
 }
 
 // mayDiscardCopies is mayDiscardAt for all destinations that the rules lead to. It covers the future consumer queues
 // of virtual topics, so that a resend has the same keys.
 func (c *localConn) mayDiscardCopies(d message.Destination) bool {
 	rt, virtual, err := c.master.router.planRoute("send", d)
-	return err == nil && !slices.ContainsFunc(rt.legs, func(l leg) bool { return !c.mayDiscardAt(l.to) }) &&
-		!slices.ContainsFunc(virtual, func(v *policy.VirtualTopic) bool {
-			return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.QueuesOf(v.Name)})
-		})
+	if err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return !c.mayDiscardAt(l.to) }) {
+		return false
+	}
+	return !slices.ContainsFunc(virtual, func(v *policy.VirtualTopic) bool {
+		return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.QueuesOf(v.Name)})
+	})
 }
 
 // A discardPermit caches the last result of mayDiscard.

@@ -52,10 +52,10 @@ func withInflateLimit(m *message.Message, limit int) *message.Message {
 // stamp returns a copy of m with the configured delivery mode, and with its times corrected as by
 // ActiveMQ's timeStampingBrokerPlugin. A message without a timestamp is not corrected, because its
 // sender disabled timestamps. Neither is a dead letter, or a message from another broker unless
-// Stamp.Network is set. A dead letter that an application sends to an ordinary destination is a new message.
+// Stamp.Network is set.
 func (rs *ruleSet) stamp(m *message.Message, from *localConn) *message.Message {
 	ms := rs.master
-	dead := isDeadLetter(m) && (from.isTool() || !local(m, from) || ms.rules().isDLQ(m.Destination))
+	corrects := !from.sendsDeadLetter(m) && m.Timestamp > 0
 	c := *m
 	switch ms.cfg.Force {
 	case AlwaysPersistent:
@@ -64,7 +64,7 @@ func (rs *ruleSet) stamp(m *message.Message, from *localConn) *message.Message {
 		c.Persistent = false
 	}
 	apply := func(s policy.Stamp) {
-		if s.On && m.Timestamp > 0 && !dead && (s.Network || local(m, nil)) {
+		if s.On && corrects && (s.Network || local(m, nil)) {
 			stampTimes(&s, &c, ms.now())
 		}
 	}
@@ -76,6 +76,14 @@ func (rs *ruleSet) stamp(m *message.Message, from *localConn) *message.Message {
 		return c.Without(session.ExpiryOf).Without(message.DiscardOnExpiry)
 	}
 	return &c
+}
+
+// sendsDeadLetter reports whether m stays a dead letter. One that an application sends to an ordinary destination is a new message.
+func (c *localConn) sendsDeadLetter(m *message.Message) bool {
+	if !isDeadLetter(m) {
+		return false
+	}
+	return c.isTool() || !local(m, c) || c.master.rules().isDLQ(m.Destination)
 }
 
 // stampTimes sets the timestamp to now, and moves the expiration accordingly.

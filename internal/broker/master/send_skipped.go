@@ -70,14 +70,18 @@ func (b *mailbox) skips(path []string, from *localConn) bool {
 		return false
 	}
 	if reach := b.bridgeReach.Load(); reach != nil {
-		return slices.Contains(path, reach.target) || exceedsTTL(path, reach.ttl) && (reach.conn.Err() == nil || b.bounded(true))
+		if slices.Contains(path, reach.target) {
+			return true
+		}
+		return exceedsTTL(path, reach.ttl) && (reach.conn.Err() == nil || b.bounded(true))
 	}
 	return from.marks(b) && slices.Contains(path, message.LastBroker(from.Info().Via))
 }
 
 // omitSkipped removes the subscriptions that would skip a forwarded message from its targets.
 func (c *localConn) omitSkipped(s *outgoing) (err error) {
-	if s.shared == nil || s.only != nil || len(s.topics) == 0 || !slices.ContainsFunc(s.boxes, (*mailbox).ofBridge) {
+	forwardedToTopic := s.shared != nil && s.only == nil && len(s.topics) > 0
+	if !forwardedToTopic || !slices.ContainsFunc(s.boxes, (*mailbox).ofBridge) {
 		return nil
 	}
 	path, targets, stored := pathOf(s.msg), len(s.boxes), s.stored
@@ -97,7 +101,8 @@ func (c *localConn) omitSkipped(s *outgoing) (err error) {
 // has replaced the target.
 func (c *localConn) warnIfNamesake(b *mailbox, path []string) {
 	reach := b.bridgeReach.Load() // the client id cannot name the target, because names may contain underscores
-	if reach == nil || c.clusterMark == "" || c.clusterMark == reach.mark || exceedsTTL(path, reach.ttl) {
+	otherCluster := reach != nil && c.clusterMark != "" && c.clusterMark != reach.mark
+	if !otherCluster || exceedsTTL(path, reach.ttl) {
 		return
 	}
 	if name := message.LastBroker(c.Info().Via); name == reach.target && c.master.host.ShouldLog("namesakes") {

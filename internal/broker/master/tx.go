@@ -1,20 +1,15 @@
 package master
 
 import (
-	"cmp"
 	"errors"
-	"iter"
 	"maps"
-	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -423,74 +418,6 @@ func (t *transaction) applyCommit(g *txWork, res store.Result) (missed error) {
 	return missed
 }
 
-// rejectedPrefix starts the key of a rejection record.
-//
-// A shard dead-letters a rejected message only after the commit. The commit's batch therefore has a
-// record of the queueState, with the key "r<lane>/<seq>" and the escaped cause, from which the next
-// master completes the rejection. The record exists until the move has ended.
-const rejectedPrefix = "r"
-
-func rejectedKey(p queue.Place) string {
-	return rejectedPrefix + strings.TrimPrefix(delayKey(p), delayPrefix)
-}
-
-// A rejection is a stored message that a transaction rejects.
-type rejection struct {
-	d    *delivery
-	note *message.Message
-	op   int // index of the note in the batch
-}
-
-type rejections []rejection
-
-// rejections lists the rejected messages. It may block to create the store for their records.
-func (g *txWork) rejections(ms *master) (all rejections, err error) {
-	for _, a := range g.acks {
-		for _, d := range a.held {
-			if kind, _ := eventFor(a.outcome, d.source.box); kind == evReject && !d.entry.Volatile {
-				rec := stateRecord{queue: d.source.box.id, key: rejectedKey(d.entry.Place), value: url.QueryEscape(broker.Clip(cmp.Or(a.outcome.Cause, rejectedCause)))}
-				all = append(all, rejection{d: d, note: rec.note()})
-			}
-		}
-	}
-	if all != nil {
-		_, err = ms.retained.mailbox(ms.ctx, "commit")
-	}
-	return all, err
-}
-
-func (all rejections) log(ms *master, b *store.Batch) {
-	for i, x := range all {
-		box := x.d.source.box
-		b.SetCount(box.id, box.pos(x.d.entry), max(x.d.Count, 1)) // see restoreRejection
-		all[i].op = b.Len()
-		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: ms.retained.box.id}}, Header: x.note.AppendHeader(nil)})
-	}
-}
-
-func (all rejections) applied(ms *master, res store.Result) {
-	for _, x := range all {
-		if seqs := res.Ops[x.op].Seqs; len(seqs) > 0 {
-			ms.retained.state.load(x.note, store.Pos{Seq: seqs[0]})
-		}
-	}
-}
-
-// rejectedExpiry is the expiration of an entry with a rejection record. The machine thus passes the entry
-// to moveToDLQ instead of a consumer.
-const rejectedExpiry = 1
-
-// restoreRejection applies the stored record to a message that was read from the store. The loader calls it.
-func (b *mailbox) restoreRejection(e *queue.Entry) {
-	state := &b.shard.master.retained.state
-	if e.Count == 0 {
-		return
-	}
-	if cause, err := url.QueryUnescape(state.get(b.id, rejectedKey(e.Place))); err == nil && cause != "" {
-		e.Expires, e.Note = rejectedExpiry, cause
-	}
-}
-
 func (t *transaction) Rollback(done func(error)) {
 	g, ok := t.take()
 	t.c.master.openTxs.bytes.Add(-g.bytes - g.held)
@@ -548,81 +475,4 @@ func (a *ackSet) giveBack() {
 // failedOp returns an op that completes with err in request order, without ending the connection.
 func failedOp(name string, done func(error), err error) *op {
 	return &op{name: name, done: done, err: err}
-}
-
-// orphanAcks tracks stored messages that an open transaction has acknowledged and whose consumer
-// has closed. Without a consumer, their queue can be deleted, which moves them to the bin and
-// discards the queue's machine. RestoreFromBin must not restore such messages, and orphanAcks is then
-// the only record that the commit will consume them.
-type orphanAcks struct {
-	sync.Mutex
-	all map[store.QueueID]map[store.Pos]struct{}
-
-	volatile map[*delivery]*mailbox // such non-persistent messages, which a deletion would destroy
-}
-
-// countVolatile returns how many non-persistent messages of box have an orphaned acknowledgement.
-func (l *orphanAcks) countVolatile(box *mailbox) (n int64) {
-	l.Lock()
-	defer l.Unlock()
-	for _, b := range l.volatile {
-		if b == box {
-			n++
-		}
-	}
-	return n
-}
-
-// add records the deliveries of list that a transaction has acknowledged.
-func (l *orphanAcks) add(list iter.Seq[*delivery]) {
-	l.Lock()
-	defer l.Unlock()
-	for d := range list {
-		if d.Tx() == nil || d.source == nil {
-			continue
-		}
-		if l.all == nil {
-			l.all, l.volatile = map[store.QueueID]map[store.Pos]struct{}{}, map[*delivery]*mailbox{}
-		}
-		box := d.source.box
-		if d.entry.Volatile {
-			l.volatile[d] = box
-			continue
-		}
-		if l.all[box.id] == nil {
-			l.all[box.id] = map[store.Pos]struct{}{}
-		}
-		l.all[box.id][box.pos(d.entry)] = struct{}{}
-	}
-}
-
-// remove deletes the deliveries of a transaction that has ended.
-func (l *orphanAcks) remove(list []*delivery) {
-	l.Lock()
-	defer l.Unlock()
-	for _, d := range list {
-		delete(l.volatile, d)
-		if d.source == nil || d.entry.Volatile { // a volatile message shares its position with a stored one
-			continue
-		}
-		box := d.source.box
-		delete(l.all[box.id], box.pos(d.entry))
-		if len(l.all[box.id]) == 0 {
-			delete(l.all, box.id)
-		}
-	}
-}
-
-// among returns the positions of the messages of list that have an orphaned acknowledgement in
-// queue q.
-func (l *orphanAcks) among(q store.QueueID, list []store.Stored) map[store.Pos]bool {
-	l.Lock()
-	defer l.Unlock()
-	found := map[store.Pos]bool{}
-	for i := range list {
-		if _, ok := l.all[q][list[i].Pos]; ok {
-			found[list[i].Pos] = true
-		}
-	}
-	return found
 }

@@ -1,0 +1,131 @@
+package master
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/relaywire"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// A subscriber that never returns must not use up the space that the publishers of other topics need. Its
+// non-persistent messages are discarded. Its persistent messages are confirmed, so their publishers are
+// blocked before all others.
+
+// The thresholds, in percent of a limit.
+const (
+	discardFrom   = 60 // usage at which offline subscriptions lose non-persistent messages
+	discardDownTo = 20 // their share that is never discarded
+	largeFrom     = 80 // usage of the store from which no subscription may exceed the free space
+	offlineFrom   = 95 // usage of the store from which no offline backlog may grow
+)
+
+// outlivesSubscriber reports whether the mailbox collects the messages of topics for an offline client.
+func (b *mailbox) outlivesSubscriber() bool {
+	if b.durable == nil {
+		return session.IsQueue(b.name)
+	}
+	return b.retained == nil
+}
+
+// subscriptionLimit returns the store limit if a target of s must leave the remaining space to others.
+func (u *usage) subscriptionLimit(s *outgoing) *limit {
+	total := u.subscriptionTotal.Load()
+	free := u.subscriptionFree.Load()
+	usage := percent(total-free, total)
+	if usage < largeFrom {
+		return nil
+	}
+	targets := s.boxes[:s.stored]
+	if s.scheduled != nil { // the last firing of a job ignores this limit
+		targets = u.master.router.plannedSubscriptions(s.msg)
+	}
+	for _, box := range targets {
+		if !box.outlivesSubscriber() {
+			continue
+		}
+		q, _ := u.master.cfg.Store.Queue(box.id)
+		frozen := usage >= offlineFrom && box.stats.consumers.Load() == 0
+		if q.Depth > 0 && (int64(q.Bytes) > free || frozen) {
+			l := u.storeLimit()
+			l.why = fmt.Sprintf("the subscription %s has a backlog of %d bytes, and the remaining space is reserved for other destinations", broker.Clip(box.name), q.Bytes)
+			return l
+		}
+	}
+	return nil
+}
+
+// plannedSubscriptions returns the durable subscriptions and consumer queues that would store m now. It does not block.
+func (r *router) plannedSubscriptions(m *message.Message) (all []*mailbox) {
+	rt, err := r.plannedRoute(m.Destination)
+	if err != nil || !m.Persistent && !rt.persistent {
+		return nil
+	}
+	for _, l := range rt.legs {
+		switch {
+		case !l.takes(m):
+		case l.box != nil:
+			all = append(all, l.box)
+		case l.to.Kind == message.Topic:
+			all = append(all, r.master.registry.durablesOf(l.to.Name)...)
+		}
+	}
+	return slices.DeleteFunc(all, func(b *mailbox) bool { return !b.accepts(m, nil) })
+}
+
+// volatileLimit returns the usage and the limit of the space for non-persistent messages.
+func (u *usage) volatileLimit() (used, limit int64) {
+	if u.master.cfg.Spill == nil {
+		return u.memory.Load(), u.master.cfg.Limits.Memory
+	}
+	l := u.tempLimit()
+	return l.used + u.master.admission.unspilled.Load(), l.max
+}
+
+// measureSubscriptionSpace also subtracts the messages that the store does not have yet.
+func (u *usage) measureSubscriptionSpace() {
+	l := u.storeLimit()
+	u.subscriptionTotal.Store(l.max)
+	u.subscriptionFree.Store(l.max - l.used - u.master.admission.inFlight())
+}
+
+// checkOffline starts discardOffline if it is needed.
+func (u *usage) checkOffline() {
+	if used, limit := u.volatileLimit(); used > 0 && percent(used, limit) >= discardFrom && u.discarding.CompareAndSwap(false, true) {
+		u.master.wg.Go(func() {
+			defer u.discarding.Store(false)
+			u.master.usage.discardOffline(limit / 100 * discardDownTo)
+		})
+	}
+}
+
+// discardOffline halves the largest non-persistent backlogs of offline subscriptions, until all of them
+// together have at most keep bytes. It discards the oldest messages.
+func (u *usage) discardOffline(keep int64) {
+	ms := u.master
+	var all []relaywire.Pair[*mailbox, int64]
+	excess := -keep
+	for _, box := range ms.registry.boxes() {
+		if n := box.stats.volatileBytes.Load(); n > 0 && box.stats.consumers.Load() == 0 && box.outlivesSubscriber() {
+			all, excess = append(all, relaywire.PairOf(box, n)), excess+n
+		}
+	}
+	slices.SortFunc(all, func(a, b relaywire.Pair[*mailbox, int64]) int {
+		return cmp.Or(cmp.Compare(b.B, a.B), cmp.Compare(a.A.id, b.A.id))
+	})
+	for _, p := range all {
+		box := p.A
+		if excess <= 0 || p.B < all[0].B/2 || ms.ctx.Err() != nil {
+			return // the next measurement continues
+		}
+		if excess -= p.B / 2; box.stats.consumers.Load() == 0 {
+			half := Selection{Most: int(box.stats.volatile.Load()/2 + 1)}
+			z := &bulkOp{box: box, reason: ledger.OfflineSubscriber, memory: true, urgent: true}
+			_, _ = z.run(ms.ctx, "discard", half) // fails only if the mailbox or the term ends
+		}
+	}
+}
