@@ -5,15 +5,15 @@
  * Two edges have one consumer each, and compete for one message. Each step corresponds to code in package broker:
  *
  *     Elect    MarkTerm, by a gated or an ungated master
- *     Restore  AwaitEdges fixes the list of sessions and adopts their claims (relay_resume.go)
+ *     Restore  AwaitEdges fixes the list of sessions and adopts their claims (master/relay_claims.go)
  *     Propose  AwaitEdges proposes the batch [admitted..., opened], without the sessions dropped since Restore
  *     Commit   the master's oldest proposal is committed and applied
- *     Admit    ServeEdge admits a session without clients after the gate has opened (relay.go)
+ *     Admit    ServeEdge admits a session without clients after the gate has opened (master/relay.go)
  *     Drop     ServeEdge loses a stream, or gives up on a silent edge
  *     Deliver, Execute  the relay sends the message, or executes an acknowledgement (HELD) or a return (RETURNING)
  *     Revoke   the master closes one connection, for example for an operator. It logs nothing.
- *     Apply, Skip  Edge.Observe reports an entry, or a snapshot that hides the entry (edge_resume.go)
- *     Attach   Edge.Attach sends the edge's claim (edge_resume.go)
+ *     Apply, Skip  Edge.Observe reports an entry, or a snapshot that hides the entry (edge/log.go)
+ *     Attach   Edge.Attach sends the edge's claim (edge/resume.go)
  *     Leave, Close  the edge stops reading a dead stream, or closes its clients. Close needs no reason.
  *
  * A paused edge takes no step. The log of edge 0 lags by up to LAG entries. Edge 1 applies each entry at once, and

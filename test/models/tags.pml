@@ -6,12 +6,12 @@
  * One edge sends persistent messages on one line. Each step corresponds to code in package broker:
  *
  *     Elect    MarkTerm. Earlier masters keep running, but their proposals no longer commit.
- *     Open     AwaitEdges logs the admission and opens the gate (relay_resume.go)
- *     Admit    ServeEdge admits a session without clients after the gate has opened (relay.go)
+ *     Open     AwaitEdges logs the admission and opens the gate (master/relay_gate.go)
+ *     Admit    ServeEdge admits a session without clients after the gate has opened (master/relay.go)
  *     Refuse, Propose  the relay executes the next request
  *     Commit   the master's oldest proposal is committed and confirmed
- *     Apply, Skip  Edge.Observe reports an entry, or a snapshot that hides the entry (edge_resume.go)
- *     Attach   Edge.Attach, to any master, resolves the unanswered requests (edge_resume.go)
+ *     Apply, Skip  Edge.Observe reports an entry, or a snapshot that hides the entry (edge/log.go)
+ *     Attach   Edge.Attach, to any master, resolves the unanswered requests (edge/resume.go)
  *     Leave    the edge stops reading its stream. The master does not notice, and still executes what was sent.
  *     Close    the edge closes its clients. The next session numbers its requests from the start, and sends only one.
  *

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -59,12 +60,13 @@ type Temp struct {
 
 // A Subscription is a non-durable topic subscription.
 type Subscription struct {
-	ID          string
-	Destination message.Destination
-	Selector    string
-	NoLocal     bool
-	MaxWaiting  int
+	Spec broker.Spec // a result of CarriedSpec
 	Backlog
+}
+
+// CarriedSpec returns the part of a Spec that outlives the subscription's connection. A Record stores only that part.
+func CarriedSpec(id string, s *broker.Spec) broker.Spec {
+	return broker.Spec{ID: id, Destination: s.Destination, Selector: s.Selector, NoLocal: s.NoLocal, MaxWaiting: s.MaxWaiting}
 }
 
 // A Backlog lists the volatile messages of one mailbox, in order. Each Value is a *message.Message.
@@ -146,6 +148,16 @@ func (w *recordWriter) temps(all []*Temp) {
 	}
 }
 
+func (w *recordWriter) subscription(s *Subscription) {
+	w.strings(s.Spec.ID)
+	w.destination(s.Spec.Destination)
+	w.strings(s.Spec.Selector)
+	w.flag(s.Spec.NoLocal)
+	w.length(s.Spec.MaxWaiting)
+	w.flag(!s.Partial)
+	w.backlog(&s.Backlog)
+}
+
 func (w *recordWriter) will(c *Will) {
 	w.strings(c.Client, c.UserRecord)
 	w.numbers(uint64(c.Delay), uint64(c.Due), uint64(c.GraceEnd))
@@ -169,13 +181,7 @@ func (h *Record) Encode(size int) []byte {
 		w.temps(c.Temps)
 		w.length(len(c.Subs))
 		for _, s := range c.Subs {
-			w.strings(s.ID)
-			w.destination(s.Destination)
-			w.strings(s.Selector)
-			w.flag(s.NoLocal)
-			w.length(s.MaxWaiting)
-			w.flag(!s.Partial)
-			w.backlog(&s.Backlog)
+			w.subscription(s)
 		}
 	}
 	w.length(len(h.Wills))
@@ -221,7 +227,7 @@ func (r *recordReader) messages() []queue.Carried {
 }
 
 func (r *recordReader) subscription() *Subscription {
-	s := &Subscription{ID: r.string(), Destination: r.destination(), Selector: r.string(), NoLocal: r.flag(), MaxWaiting: int(r.Uvarint())}
+	s := &Subscription{Spec: broker.Spec{ID: r.string(), Destination: r.destination(), Selector: r.string(), NoLocal: r.flag(), MaxWaiting: int(r.Uvarint())}}
 	s.Partial, s.Messages = !r.flag(), r.messages()
 	return s
 }

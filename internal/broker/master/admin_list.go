@@ -38,7 +38,7 @@ func (f *Found) Stats() DestinationStats {
 // a sum over 100,000 queues. For such a sum, a topic also omits the deliveries of its durable subscriptions.
 func (f *Found) Counted() DestinationStats {
 	if f.t != nil {
-		return f.t.master.topicStatus(f.t, f.inFlight[&f.t.stats])
+		return f.t.status(f.inFlight[&f.t.stats])
 	}
 	return f.q.counted(f.inFlight[&f.q.stats])
 }

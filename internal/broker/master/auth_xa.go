@@ -150,14 +150,14 @@ const endedBranchPrefix = "x"
 
 func endedBranchKey(x store.Xid) string { return endedBranchPrefix + x.String() }
 
-// pruneEndedBranches deletes the records whose branch no longer exists. A change of master can interrupt their deletion.
-func (ms *master) pruneEndedBranches() {
-	state := &ms.retained.state
+// pruneEnded deletes the records whose branch no longer exists. A change of master can interrupt their deletion.
+func (bs *branches) pruneEnded() {
+	state := &bs.master.retained.state
 	if !state.awaitLoaded() {
 		return
 	}
 	records, exists := state.list(endedBranchPrefix), map[string]bool{} // first, because a later record may have a later branch
-	for _, b := range ms.cfg.Store.Branches() {
+	for _, b := range bs.master.cfg.Store.Branches() {
 		exists[endedBranchKey(b.Xid)], exists[reusedBranchKey(b.Xid)] = true, b.State == store.BranchPrepared
 	}
 	for _, rec := range records {
@@ -169,11 +169,12 @@ func (ms *master) pruneEndedBranches() {
 
 // recordUses records the owner and the uses of a claimed branch whose stored operations cannot show them. That applies to a branch that
 // an operator ends, and to one that has consumed messages which are not stored. The caller waits for the log.
-func (ms *master) recordUses(b *branch) {
+func (bs *branches) recordUses(b *branch) {
+	ms := bs.master
 	if ms.cfg.Store.Branch(b.xid).State != store.BranchPrepared {
 		return // another decision was first
 	}
-	tx, prepared := ms.branches.get(b)
+	tx, prepared := bs.get(b)
 	if prepared == nil && (!ms.retained.state.awaitLoaded() || ms.retained.state.get(brokerRecords, endedBranchKey(b.xid)) != "") {
 		return // the master that prepared the branch knew all its uses
 	}

@@ -252,7 +252,7 @@ func TestOwnerForgetsBranchAfterFailover(t *testing.T) {
 func TestRecordOfADecisionEndsWithItsBranch(t *testing.T) {
 	for name, end := range map[string]func(*rig, *client){
 		"failed decision": func(r *rig, a *client) {
-			r.b.current().recordUses(r.b.current().branches.known(branchName))
+			r.b.current().branches.recordUses(r.b.current().branches.known(branchName))
 			a.mustCommit()
 		},
 		"interrupted forget": func(r *rig, _ *client) {

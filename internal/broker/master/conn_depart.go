@@ -23,10 +23,8 @@ func (c *localConn) stopDeliveries() error {
 	for _, s := range c.subscriptions() {
 		s.stopIfDeparting()
 	}
-	for _, s := range c.master.shards {
-		if s.runAndWait(c.Ctx, func() {}) != nil { // a dispatch may be in progress
-			return broker.ErrConnectionClosed
-		}
+	if c.master.countArrivals(c.Ctx) != nil { // a dispatch may be in progress
+		return broker.ErrConnectionClosed
 	}
 	return nil
 }
@@ -81,7 +79,7 @@ func (t *connTable) awaitPredecessor(c *localConn) error {
 		case <-c.Ctx.Done():
 			return broker.NotServing()
 		case <-poll.C:
-			if rc, ok := c.Outlet.(*relayConn); ok && rc.rl.frozen.Load() { // the edge repeats the login at the next master
+			if c.edgeFrozen() { // the edge repeats the login at the next master
 				return broker.NotServing()
 			}
 		}

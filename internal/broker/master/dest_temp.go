@@ -328,7 +328,7 @@ func (c *localConn) parkMirror(dest message.Destination) bool {
 	if !ok {
 		return false
 	}
-	d := c.master.detached.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+	d := c.master.detached.successorLocked(c)
 	if d == nil || d.parked[dest] != nil {
 		return false
 	}
@@ -372,7 +372,7 @@ func (c *localConn) detachTemp(dest message.Destination) bool {
 	reg := &c.master.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	d, temp := c.master.detached.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load()), reg.temps[dest]
+	d, temp := c.master.detached.successorLocked(c), reg.temps[dest]
 	if d == nil || temp == nil {
 		return false
 	}
@@ -414,27 +414,6 @@ func (c *localConn) deleteDetachedTemp(dest message.Destination) (owned bool) {
 		c.master.deleteTemp(dest)
 	}
 	return owned
-}
-
-// restoreTemp creates a detached temporary destination for one that the previous master had. It
-// returns the *mailbox or *topic.
-func (d *detachedClient) restoreTemp(dest message.Destination) (any, error) {
-	const op = "create temporary destination"
-	c := d.conn
-	if err := broker.CheckName(op, dest); err != nil {
-		return nil, err
-	}
-	if err := c.mayOwnTemp(dest, true); err != nil {
-		return nil, err
-	}
-	reg := &c.master.registry
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	if !dest.Kind.IsTemp() || reg.temps[dest] != nil {
-		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s is not a new temporary destination", dest)
-	}
-	d.temps[dest] = struct{}{}
-	return c.master.addTempLocked(dest, c, reg.resources.force(destinationCharge(c.account(resDestination), dest))), nil
 }
 
 // reserveTemp creates an unknown temporary destination without an owner, during Config.TempGrace

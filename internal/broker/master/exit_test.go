@@ -27,7 +27,7 @@ func TestOneExit(t *testing.T) {
 	allowed := map[string]string{
 		"bin_removal.go find Bin":                      "creates an empty bin entry",
 		"bin_removal.go findForJobs Bin":               "creates an empty bin entry",
-		"handover_state.go importState DeleteQueue":    "deletes the record of a handover",
+		"handover_import.go importState DeleteQueue":   "deletes the record of a handover",
 		"bin_removal.go findForJobs DeleteIdle":        "deletes the empty queue that names a bin entry",
 		"bin_jobs.go restoreJobs Remove":               "restores a job from the bin",
 		"bin_restore.go RestoreFromBin DeleteIdle":     "deletes an empty bin entry",

@@ -23,6 +23,8 @@ import (
 //  4. The caller transfers leadership and calls [Broker.Stop].
 //  5. [Broker.Start] on the next master imports the state.
 
+const handoverOp = "hand over"
+
 const (
 	// handoverQuiet ends the wait for acknowledgements if none has arrived for this long.
 	handoverQuiet = 200 * time.Millisecond

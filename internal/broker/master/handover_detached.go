@@ -9,9 +9,11 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/handover"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // detachedCheck is the time between two checks of the limits of the detached clients.
@@ -20,6 +22,8 @@ const detachedCheck = 100 * time.Millisecond
 // detached holds the temporary destinations and the non-durable topic subscriptions of clients that
 // are expected to reconnect. These objects keep receiving messages. The registry's lock guards
 // them.
+//
+// They come from a planned disconnect or from a handover. The client, or its edge, takes them over by creating them again.
 type detached struct {
 	master  *master
 	clients map[string]*detachedClient       // by connection id; see also unknownOwner
@@ -81,6 +85,17 @@ func (ds *detached) clientLocked(id, user string, p *broker.Principal) *detached
 	return d
 }
 
+// successorLocked is clientLocked for a connection that is closing.
+func (ds *detached) successorLocked(c *localConn) *detachedClient {
+	return ds.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+}
+
+// newSubscription returns a subscription for the client, which has no topics yet. complete means that none of the
+// messages that it continues was discarded.
+func (d *detachedClient) newSubscription(spec broker.Spec, sel *selector.Selector, complete bool) *subscription {
+	return &subscription{conn: d.conn, spec: spec, selector: sel, carriedOver: complete, serial: lastSubSerial.Add(1)}
+}
+
 func (c *localConn) ExpectReconnect() {
 	c.expected.Store(true)
 }
@@ -122,11 +137,6 @@ func (s *subscription) topicMailbox() *mailbox {
 	return s.box
 }
 
-// detachedSpec returns the part of the Spec that applies while the subscription is detached.
-func (s *subscription) detachedSpec() broker.Spec {
-	return broker.Spec{ID: s.ID(), Destination: s.spec.Destination, Selector: s.spec.Selector, NoLocal: s.spec.NoLocal, MaxWaiting: s.spec.MaxWaiting}
-}
-
 // endWithConn ends a subscription whose connection is closing.
 func (s *subscription) endWithConn() {
 	c := s.conn
@@ -150,14 +160,14 @@ func (s *subscription) detach() bool {
 	if !s.detaches() {
 		return false
 	}
-	c, ms := s.conn, s.conn.master
+	ms := s.conn.master
 	ms.registry.mu.Lock()
 	defer ms.registry.mu.Unlock()
-	d := ms.detached.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+	d := ms.detached.successorLocked(s.conn)
 	if d == nil || d.subs[s.ID()] != nil {
 		return false
 	}
-	standIn := &subscription{conn: d.conn, spec: s.detachedSpec(), selector: s.selector, carriedOver: true, serial: lastSubSerial.Add(1)}
+	standIn := d.newSubscription(handover.CarriedSpec(s.ID(), &s.spec), s.selector, true)
 	if s.pool != nil {
 		standIn.pool = queue.NewPool(0, nil, creditGranted)
 	}
@@ -166,42 +176,6 @@ func (s *subscription) detach() bool {
 	}
 	d.subs[s.ID()] = standIn
 	return true
-}
-
-// restoreSubscription creates a detached subscription for one that the previous master had, and
-// returns its mailbox. complete means that none of its messages was discarded.
-func (d *detachedClient) restoreSubscription(spec broker.Spec, complete bool) (*mailbox, error) {
-	const op = "subscribe"
-	sel, err := parseSelector(op, spec.Selector)
-	if err != nil {
-		return nil, err
-	}
-	all, err := spec.Destination.Split()
-	if all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTopic() }); err != nil || len(all) == 0 {
-		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s names no topic", spec.Destination)
-	}
-	if err := d.conn.maySubscribe(all, false, nil); err != nil { // virtual topics affect only the names of queues
-		return nil, err
-	}
-	reg := &d.conn.master.registry
-	reg.mu.RLock()
-	taken := d.subs[spec.ID] != nil
-	reg.mu.RUnlock()
-	if taken { // the client has reused the id, and a handover lists its open subscription first
-		return nil, broker.Errorf(broker.KindInUse, op, "another subscription has the id %s", broker.Clip(spec.ID))
-	}
-	spec.Pull, spec.Resumed = true, true
-	s := &subscription{conn: d.conn, spec: spec, selector: sel, carriedOver: complete, serial: lastSubSerial.Add(1)}
-	if err := s.open(all); err != nil {
-		s.end(queue.Seen)
-		return nil, err
-	}
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	box := s.box
-	box.shard.inbox.post(event{kind: evFunc, call: func() { box.open().Pause(true) }})
-	d.subs[spec.ID] = s
-	return box, nil
 }
 
 // takeOverDetached continues the detached subscription with the same id, if there is one with the

@@ -43,7 +43,7 @@ func (ms *master) syncShards(ctx context.Context) error {
 	return nil
 }
 
-// countArrivals waits until the shards have counted the confirmed messages.
+// countArrivals waits until the shards have handled their earlier events, and have thus counted the confirmed messages.
 func (ms *master) countArrivals(ctx context.Context) error {
 	for _, s := range ms.shards {
 		if err := s.runAndWait(ctx, func() {}); err != nil {

@@ -83,9 +83,7 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 	if err := b.lock(change.Targets); err != nil {
 		return nil, err
 	}
-	c.master.conns.Lock()
-	replaced := client != "" && c.master.conns.clients[c.clientKey()] != c.main
-	c.master.conns.Unlock()
+	replaced := client != "" && c.master.conns.byClient(c.clientKey()) != c.main
 	if replaced { // a connection that takes the client id after this check waits in Notes
 		return nil, broker.ClosedError(sessionOp)
 	}

@@ -21,9 +21,7 @@ func (c *localConn) usesSessions() bool { return strings.HasPrefix(c.Info().Prot
 
 func (ss *sessions) connected(id string) bool {
 	ms := ss.master
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	c := ms.conns.clients[clientKey{id: id}]
+	c := ms.conns.byClient(clientKey{id: id})
 	return c != nil && c.usesSessions()
 }
 

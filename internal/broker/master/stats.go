@@ -160,7 +160,7 @@ func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 		for _, l := range sources {
 			l.sub.countHeld(inFlight)
 		}
-		return t.withDurables(ms.topicStatus(t, inFlight[&t.stats]), inFlight), true
+		return t.withDurables(t.status(inFlight[&t.stats]), inFlight), true
 	}
 	return DestinationStats{}, false
 }
@@ -264,8 +264,8 @@ func (d *registry) allTopics() []*topic {
 	return all
 }
 
-func (ms *master) topicStatus(t *topic, inFlight int) DestinationStats {
-	durables := ms.registry.durablesOf(t.dest.Name)
+func (t *topic) status(inFlight int) DestinationStats {
+	durables := t.master.registry.durablesOf(t.dest.Name)
 	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy()}
 	if t.owner != nil {
 		s.Owner = t.owner.ID()

@@ -104,7 +104,7 @@ func (ret *retainedStore) load() {
 	ret.master.wg.Go(ret.state.run)
 	ret.master.wg.Go(ret.selectors.run)
 	ret.master.wg.Go(ret.pruneDelays)
-	ret.master.wg.Go(ret.master.pruneEndedBranches)
+	ret.master.wg.Go(ret.master.branches.pruneEnded)
 	if ret.box != nil {
 		ret.loadRecords()
 	}

@@ -154,7 +154,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 			g.touched = g.destinations()
 			ms.branches.set(b, tx, &g)
 			if c.authEnabled() && g.hasUnstoredAcks() {
-				ms.recordUses(b)
+				ms.branches.recordUses(b)
 				ms.retained.state.whenLogged(func(err error) { end(false, storeError(op, err)) })
 				return
 			}
@@ -369,7 +369,7 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 		if err != nil {
 			return err
 		}
-		ms.recordUses(claimed)
+		ms.branches.recordUses(claimed)
 		if err := ms.retained.state.sync(op); err != nil {
 			ms.branches.release(claimed)
 			return err
