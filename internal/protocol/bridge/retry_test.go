@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -145,9 +146,9 @@ func TestRedeliveryOfAnOrphan(t *testing.T) {
 }
 
 func redeliverOrphan(t *testing.T, topic string) {
-	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
+	cfg, p := master.Config{Name: "source"}, policy.Default()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []master.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
 	l.orphan(topic)
@@ -168,9 +169,9 @@ func redeliverOrphan(t *testing.T, topic string) {
 // A rule routes a forwarded message to two topics, and each connector forwards one of them.
 func TestPartsOfAListAreNoResends(t *testing.T) {
 	t.Parallel()
-	rule := master.Composite{Destination: topics("in")[0], Forward: []master.Forward{{Destination: topics("t.a")[0]}, {Destination: topics("t.b")[0]}}}
+	rule := policy.Composite{Destination: topics("in")[0], Forward: []policy.Forward{{Destination: topics("t.a")[0]}, {Destination: topics("t.b")[0]}}}
 	first, target := start(t, "first"), start(t, "target")
-	source := startWith(t, master.Config{Name: "source", Virtual: master.Virtual{Composites: []master.Composite{rule}}}, 0)
+	source := startWith(t, master.Config{Name: "source", Virtual: policy.Virtual{Composites: []policy.Composite{rule}}}, 0)
 	target.subscribe("ann", "t.>", wire.ConsumerInfo{})
 	for _, name := range []string{"t.a", "t.b"} {
 		source.connect(target, twoHops, func(t *Terms) { t.Name, t.Excluded = name, topics(name) })
@@ -237,9 +238,9 @@ func TestRepeatedBacklogOfOrphans(t *testing.T) {
 		t.Skip("make suite NAME=store runs this")
 	}
 	const backlog = 40_000
-	cfg, p := master.Config{Name: "source"}, master.DefaultPolicy()
+	cfg, p := master.Config{Name: "source"}, policy.Default()
 	p.QueueMessages = 1
-	cfg.Policies.Entries = []master.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
+	cfg.Policies.Entries = []policy.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
 	l.target.subscribe(nextClient, "t.>", wire.ConsumerInfo{SubscriptionName: nextName}) // beyond consumerTTL
