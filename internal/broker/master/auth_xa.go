@@ -77,7 +77,7 @@ func (c *localConn) mayRollBack(b *branch) error {
 			continue // a removal has no header
 		}
 		protected := func(to store.Target) bool { // the rules may have changed since the prepare
-			box := c.master.boxOf(to.Queue)
+			box := c.master.registry.boxOf(to.Queue)
 			if box == nil || c.mayDiscardAt(box.dest) {
 				return false
 			}
@@ -129,7 +129,7 @@ func (c *localConn) mayForget(x store.Xid) error {
 	permitted := func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }
 	var queues []destinationUse
 	for _, u := range c.master.cfg.Store.Uses(x) {
-		if box := c.master.boxOf(u.Queue); box != nil && u.Takes {
+		if box := c.master.registry.boxOf(u.Queue); box != nil && u.Takes {
 			queues = append(queues, destinationUse{access.Read, box.dest})
 		} else if box != nil {
 			queues = append(queues, destinationUse{access.Write, box.dest})
@@ -190,7 +190,7 @@ func (bs *branches) recordUses(b *branch) {
 		if m, err := message.DecodeHeader(t.Header); err == nil {
 			owner = cmp.Or(owner, wireOf(m).Sender)
 			add(destinationUse{access.Write, m.Destination})
-		} else if box := ms.boxOf(t.Queue); box != nil {
+		} else if box := ms.registry.boxOf(t.Queue); box != nil {
 			add(destinationUse{access.Read, box.dest})
 		}
 	}
@@ -282,7 +282,7 @@ func (c *localConn) mayPerform(touches []store.Touch) bool {
 			}
 		}
 		if t.Queue != 0 {
-			if box := c.master.boxOf(t.Queue); box != nil && c.mayReadStored(box.dest) != nil {
+			if box := c.master.registry.boxOf(t.Queue); box != nil && c.mayReadStored(box.dest) != nil {
 				return false
 			}
 		}

@@ -105,7 +105,7 @@ func (ms *master) nextRules(rules Rules) (*ruleSet, error) {
 
 // checkRules returns an error if existing mailboxes or consumers cannot follow next. The registry's lock is held.
 func (ms *master) checkRules(next *ruleSet) error {
-	return cmp.Or(ms.checkPriorities(next), ms.checkConsumers(next.virtualTopics()))
+	return cmp.Or(ms.checkPriorities(next), ms.registry.checkConsumers(next.virtualTopics()))
 }
 
 // checkPriorities returns a *PriorityError if next switches the priorities of a registered mailbox.

@@ -263,20 +263,20 @@ func (s *subscription) unpinNames() {
 
 // checkConsumers returns an error of KindInUse if a connected consumer would differ from one that
 // subscribes under next. The registry's lock is held.
-func (ms *master) checkConsumers(next virtualTopics) error {
+func (d *registry) checkConsumers(next virtualTopics) error {
 	const most = 10
-	old := ms.rules().virtualTopics()
+	old := d.master.rules().virtualTopics()
 	if slices.EqualFunc(old, next, func(a, b policy.VirtualTopic) bool {
 		return a.Name == b.Name && a.Prefix == b.Prefix && a.Postfix == b.Postfix
 	}) {
 		return nil
 	}
 	var names []string
-	for s := range ms.registry.pinned {
+	for s := range d.pinned {
 		all, _ := s.spec.Destination.Split() // Subscribe has checked the list
-		for _, d := range all {
-			if d.Kind == message.Queue && s.changesMeaning(d, old, next) {
-				names = append(names, fmt.Sprintf("client %.200q on queue %.200q", s.conn.name(), d.Name))
+		for _, one := range all {
+			if one.Kind == message.Queue && s.changesMeaning(one, old, next) {
+				names = append(names, fmt.Sprintf("client %.200q on queue %.200q", s.conn.name(), one.Name))
 			}
 		}
 	}

@@ -172,7 +172,7 @@ func (bs *branches) countPrepared(touches []store.Touch, sign int64) {
 		bs.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
 		bs.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
 		for _, to := range t.Targets {
-			if box := bs.master.boxOf(to.Queue); box != nil {
+			if box := bs.master.registry.boxOf(to.Queue); box != nil {
 				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})
 				box.gate.open()
 			}

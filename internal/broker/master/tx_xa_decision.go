@@ -198,17 +198,16 @@ func (bs *branches) applyDecision(b *branch, v xaDecision, touches []store.Touch
 }
 
 // boxOf returns the mailbox of a stored queue, or nil if the queue was deleted.
-func (ms *master) boxOf(id store.QueueID) *mailbox {
-	info, ok := ms.cfg.Store.Queue(id)
+func (d *registry) boxOf(id store.QueueID) *mailbox {
+	info, ok := d.master.cfg.Store.Queue(id)
 	if !ok {
 		return nil
 	}
-	reg := &ms.registry
-	reg.mu.RLock()
-	defer reg.mu.RUnlock()
-	box := cmp.Or(reg.queues[info.Name], reg.collecting[info.Name])
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	box := cmp.Or(d.queues[info.Name], d.collecting[info.Name])
 	if s := info.Subscription; s != nil {
-		box = reg.subs[subscriber{s.Client, s.Name}]
+		box = d.subs[subscriber{s.Client, s.Name}]
 	}
 	if box == nil || box.id != id {
 		return nil

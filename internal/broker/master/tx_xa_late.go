@@ -32,7 +32,7 @@ func (bs *branches) findLateCopies(op string, sends []outgoing, tx *transaction,
 		} else {
 			c.from, targets = ms.senderOf(s.msg), nil
 			for _, to := range touches[i].Targets {
-				targets = append(targets, ms.boxOf(to.Queue))
+				targets = append(targets, ms.registry.boxOf(to.Queue))
 			}
 		}
 		if s.late = ms.durables.missingFrom(s.msg, s.topics, targets, c.from); len(s.late) == 0 {

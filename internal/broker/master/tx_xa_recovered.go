@@ -30,7 +30,7 @@ func (bs *branches) recoverAll() {
 		bs.countPrepared(touches, 1)
 		for _, t := range touches {
 			for _, to := range t.Targets {
-				if box := bs.master.boxOf(to.Queue); box != nil && to.Lane != 0 {
+				if box := bs.master.registry.boxOf(to.Queue); box != nil && to.Lane != 0 {
 					box.keepLane(uint8(to.Lane))
 				}
 			}
@@ -151,14 +151,14 @@ func (bs *branches) targetOf(id store.QueueID) *mailbox {
 	if box != nil && box.id == id {
 		return box
 	}
-	return ms.boxOf(id)
+	return ms.registry.boxOf(id)
 }
 
 // consumedByRecovered counts a message that a recovered branch has removed, and wakes the producers
 // that wait for space in its queue. The queue's machine needs no update, because it never loaded
 // the message while the branch had it locked.
 func (bs *branches) consumedByRecovered(t *store.Touch, out *store.Outcome) {
-	if box := bs.master.boxOf(t.Queue); box != nil {
+	if box := bs.master.registry.boxOf(t.Queue); box != nil {
 		e := &queue.Entry{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}
 		(&exit{box: box, reason: ledger.Acknowledged, entry: e}).applied(out)
 		bs.master.retained.state.set(box.id, delayKey(e.Place), "")
@@ -170,7 +170,7 @@ func (bs *branches) consumedByRecovered(t *store.Touch, out *store.Outcome) {
 // rollBackRecovered makes the messages that a recovered branch had locked available again.
 func (bs *branches) rollBackRecovered(touches []store.Touch) {
 	for _, t := range touches {
-		box := bs.master.boxOf(t.Queue)
+		box := bs.master.registry.boxOf(t.Queue)
 		if box == nil {
 			continue
 		}
