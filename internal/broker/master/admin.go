@@ -102,7 +102,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	if d.Kind == message.Topic {
 		return ms.registry.stored.declare(op, d)
 	}
-	_, err := ms.queueFor(ctx, op, d, creator{outsider: true})
+	_, err := ms.registry.queueFor(ctx, op, d, creator{outsider: true})
 	return err
 }
 

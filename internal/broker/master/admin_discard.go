@@ -100,7 +100,7 @@ func (rb *recycleBin) discardQueue(ctx context.Context, op string, x exit) error
 		return err
 	}
 	return rb.discardAll(ctx, op, x, func(x *exit) error {
-		out, err := rb.master.deleteQueue(ctx, op, x)
+		out, err := rb.master.registry.deleteQueue(ctx, op, x)
 		return queueOpError(op, box, out, err)
 	})
 }
@@ -116,7 +116,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 	if err != nil {
 	} else if d.Kind == message.Topic {
 		if err = c.master.registry.checkNoSubscribers(op, d); err == nil {
-			err = c.master.forgetTopic(op, d.Name)
+			err = c.master.registry.forgetTopic(op, d.Name)
 		}
 	} else if box, none := c.master.registry.lookupQueue(op, d.Name); none == nil {
 		err = c.deleteQueue(op, box)
@@ -171,7 +171,7 @@ func (c *localConn) deleteUnused(op, queue string) error {
 	}
 	x := exit{box: box, reason: ledger.Deleted}
 	err = x.proposeIfEmpty(op, func(x *exit) error {
-		out, err := ms.deleteQueue(c.Ctx, op, x)
+		out, err := ms.registry.deleteQueue(c.Ctx, op, x)
 		return queueOpError(op, box, out, err)
 	})
 	if errors.Is(err, errNotEmpty) {
@@ -207,7 +207,7 @@ func (b *Broker) DeleteTopic(name string) error {
 	if err := ms.registry.checkNoSubscribers(op, d); err != nil {
 		return err
 	}
-	return ms.forgetTopic(op, name)
+	return ms.registry.forgetTopic(op, name)
 }
 
 // DeleteDurable deletes a durable subscription with its pending messages. RestoreFromBin can restore

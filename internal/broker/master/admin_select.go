@@ -240,7 +240,7 @@ func (a *admin) queueOrStandIn(ctx context.Context, op string, d message.Destina
 			return ms.standIn(d, nil), ms.sessions.checkQueue(op, d, by)
 		}
 	}
-	return ms.queueFor(ctx, op, d, by)
+	return ms.registry.queueFor(ctx, op, d, by)
 }
 
 func (ms *master) standIn(d message.Destination, durable *store.Subscription) *mailbox {

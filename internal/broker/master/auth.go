@@ -41,7 +41,7 @@ func (c *localConn) mayAll(right access.Right, d message.Destination) error {
 // mayReadStored is mayAll for reading a queue or the topics of a durable subscription, including its alias.
 func (c *localConn) mayReadStored(d message.Destination) error {
 	if c.authEnabled() && d.Kind == message.Topic {
-		d.Name = c.master.withAlias(d.TopicNames())
+		d.Name = c.master.separators.withAlias(d.TopicNames())
 	}
 	for d.Name = range strings.SplitSeq(d.Name, ",") {
 		if err := c.mayAll(access.Read, d); err != nil {

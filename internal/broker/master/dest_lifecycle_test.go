@@ -161,7 +161,7 @@ func withGC(c *clock, more func(*Config)) func(*Config) {
 	}
 }
 
-func (r *rig) sweep() { r.b.current().sweep() }
+func (r *rig) sweep() { r.b.current().collector.sweep() }
 
 // names returns the names of all destinations except advisory topics.
 func (r *rig) names() string {

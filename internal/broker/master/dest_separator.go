@@ -30,49 +30,52 @@ func (ms *master) dottedMessage(m *message.Message) *message.Message {
 // stores reports whether a queue or a durable subscription to one topic has this name. A stored
 // name with path separators dates from a time without the path separator plug-in. dotted does not
 // convert such a name, so that its messages stay reachable.
-func (d *registry) stores(to message.Destination) bool {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
+func (reg *registry) stores(to message.Destination) bool {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	if to.Kind == message.Queue {
-		return d.queues[to.Name] != nil
+		return reg.queues[to.Name] != nil
 	}
-	return !d.durables[to.Name].empty()
+	return !reg.durables[to.Name].empty()
 }
 
 // warnIfUnconverted logs a queue or a durable subscription to one topic that keeps its name from being converted.
-func (ms *master) warnIfUnconverted(b *mailbox) {
-	if ms.unconverted(b.dest.Name) && !session.IsQueue(b.dest.Name) { // see dottedTarget
-		ms.cfg.Logger.Warn("A queue or durable subscription keeps a path separator in its name, so the consumers of the converted name miss its messages: drain and delete it",
+func (reg *registry) warnIfUnconverted(b *mailbox) {
+	if reg.master.separators.unconverted(b.dest.Name) && !session.IsQueue(b.dest.Name) { // see dottedTarget
+		reg.master.cfg.Logger.Warn("A queue or durable subscription keeps a path separator in its name, so the consumers of the converted name miss its messages: drain and delete it",
 			"destination", broker.Clip(b.dest.String()), "name", broker.Clip(b.name))
 	}
 }
 
+// pathSeparators are the characters that become dots in the destination names of clients.
+//
 // A durable pattern or list, or the queue of a virtual topic, can also be older than the plug-in. Sends to its topics
 // are converted, so it has an alias: its name with converted topics. It receives the messages for both names, and
 // its consumers need the permission for both.
+type pathSeparators string
 
 // unconverted reports whether the conversion changes a name or a list. A dot as the separator changes "a..b" but not "a.b".
-func (ms *master) unconverted(names string) bool {
-	separators := ms.cfg.Virtual.PathSeparators
+func (ps pathSeparators) unconverted(names string) bool {
+	separators := string(ps)
 	return strings.ContainsAny(names, separators) && slices.ContainsFunc(strings.Split(names, ","), func(name string) bool {
 		return strings.ContainsAny(name, separators) && broker.JoinWithDots(name, separators) != name
 	})
 }
 
 // dottedTopics converts all topics of a durable subscription, and sorts them.
-func (ms *master) dottedTopics(topics string) string {
+func (ps pathSeparators) dottedTopics(topics string) string {
 	names := strings.Split(topics, ",")
 	for i, name := range names {
-		names[i] = wildcard.SingleTail(broker.JoinWithDots(name, ms.cfg.Virtual.PathSeparators))
+		names[i] = wildcard.SingleTail(broker.JoinWithDots(name, string(ps)))
 	}
 	slices.Sort(names)
 	return strings.Join(slices.Compact(names), ",")
 }
 
 // withAlias returns the topics of a durable subscription, followed by those of its alias if it has one.
-func (ms *master) withAlias(topics string) string {
-	if ms.unconverted(topics) && (hasWildcard(topics) || strings.Contains(topics, ",")) {
-		return topics + "," + ms.dottedTopics(topics)
+func (ps pathSeparators) withAlias(topics string) string {
+	if ps.unconverted(topics) && (hasWildcard(topics) || strings.Contains(topics, ",")) {
+		return topics + "," + ps.dottedTopics(topics)
 	}
 	return topics
 }
@@ -92,7 +95,8 @@ func (c *localConn) storedSpelling(spec *broker.Spec) message.Destination {
 	reg.mu.RLock()
 	box := reg.subs[subscriber{want.Client, want.Name}]
 	reg.mu.RUnlock()
-	if err == nil && box != nil && box.aliased != "" && c.master.dottedTopics(want.Topic) == c.master.dottedTopics(box.durable.Topic) {
+	hasAlias := box != nil && box.aliased != ""
+	if err == nil && hasAlias && c.master.separators.dottedTopics(want.Topic) == c.master.separators.dottedTopics(box.durable.Topic) {
 		if want.Topic = box.durable.Topic; want == *box.durable {
 			return box.dest
 		}
@@ -101,8 +105,8 @@ func (c *localConn) storedSpelling(spec *broker.Spec) message.Destination {
 }
 
 // queueAlias returns the alias of a consumer queue of v, and reports whether the queue has one.
-func (ms *master) queueAlias(v *policy.VirtualTopic, queue string) (string, bool) {
-	if !ms.unconverted(queue) {
+func (ps pathSeparators) queueAlias(v *policy.VirtualTopic, queue string) (string, bool) {
+	if !ps.unconverted(queue) {
 		return "", false
 	}
 	rest, ok := strings.CutPrefix(queue, v.Prefix)
@@ -110,14 +114,14 @@ func (ms *master) queueAlias(v *policy.VirtualTopic, queue string) (string, bool
 		_, rest, _ = wildcard.CutElements(queue, strings.Count(v.Prefix, "."))
 	}
 	topic := strings.TrimSuffix(rest, v.Postfix)
-	alias := strings.TrimSuffix(queue, rest) + broker.JoinWithDots(topic, ms.cfg.Virtual.PathSeparators) + rest[len(topic):]
-	return alias, ms.unconverted(topic) && hasWildcard(alias) == hasWildcard(queue) && v.Feeds(alias)
+	alias := strings.TrimSuffix(queue, rest) + broker.JoinWithDots(topic, string(ps)) + rest[len(topic):]
+	return alias, ps.unconverted(topic) && hasWildcard(alias) == hasWildcard(queue) && v.Feeds(alias)
 }
 
 // queueAliases returns the aliases that a queue has under the given virtual topics.
-func (ms *master) queueAliases(virtual virtualTopics, queue string) (all []string) {
+func (ps pathSeparators) queueAliases(virtual virtualTopics, queue string) (all []string) {
 	for i := range virtual {
-		if alias, ok := ms.queueAlias(&virtual[i], queue); ok {
+		if alias, ok := ps.queueAlias(&virtual[i], queue); ok {
 			all = append(all, alias)
 		}
 	}
@@ -126,10 +130,10 @@ func (ms *master) queueAliases(virtual virtualTopics, queue string) (all []strin
 
 // mayReadAliases checks the read permission for the aliases of a queue.
 func (c *localConn) mayReadAliases(p *broker.Principal, check accessCheck, queue string) error {
-	if !c.master.unconverted(queue) {
+	if !c.master.separators.unconverted(queue) {
 		return nil
 	}
-	for _, alias := range c.master.queueAliases(c.master.rules().virtualTopics(), queue) {
+	for _, alias := range c.master.separators.queueAliases(c.master.rules().virtualTopics(), queue) {
 		if err := check(p.Guard, p.User, access.Read, access.Destination{Kind: access.Queue, Name: alias}); err != nil {
 			return err
 		}

@@ -103,7 +103,7 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 	if err := broker.CheckName(op, d); err != nil {
 		return d, err
 	}
-	c.master.countCreators()
+	c.master.registry.countCreators()
 	reg := &c.master.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -122,7 +122,7 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 	if from := c.parkedByLocked(d); from != nil {
 		return d, c.unparkLocked(op, d, via, from)
 	}
-	taken, err := c.master.chargeDestination(op, d, c.creator())
+	taken, err := c.master.registry.chargeDestination(op, d, c.creator())
 	if err != nil {
 		return d, err
 	}
@@ -130,7 +130,7 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 		reg.resources.release(&taken)
 		return d, broker.ClosedError(op)
 	}
-	c.announceTempLocked(d, via, c.master.addTempLocked(d, c.main, taken))
+	c.announceTempLocked(d, via, c.master.temps.addLocked(d, c.main, taken))
 	return d, nil
 }
 
@@ -158,15 +158,20 @@ func (c *localConn) mayOwnTemp(d message.Destination, had bool) error {
 	return err
 }
 
-// addTempLocked registers a temporary destination, and returns its *mailbox or *topic.
-func (ms *master) addTempLocked(d message.Destination, owner *localConn, taken charge) any {
+// tempDestinations adds and removes the temporary destinations, which the registry lists. During
+// Config.TempGrace, it also reserves those that clients had at the previous master.
+type tempDestinations struct{ master *master }
+
+// addLocked registers a temporary destination, and returns its *mailbox or *topic.
+func (ts *tempDestinations) addLocked(d message.Destination, owner *localConn, taken charge) any {
+	ms := ts.master
 	if d.Kind == message.TempTopic {
 		t := ms.registry.newTopic(d)
 		t.owner, t.charge = ownedBy(owner), taken
 		ms.registry.temps[d] = t
 		return t
 	}
-	b := ms.mailbox(d, 0, nil)
+	b := ms.registry.newMailbox(d, 0, nil)
 	b.owner, b.charge = ownedBy(owner), taken
 	ms.registry.temps[d] = b
 	return b
@@ -187,7 +192,7 @@ func (c *localConn) DeleteTemp(d message.Destination) error {
 	if c.deleteDetachedTemp(d) {
 		return nil
 	}
-	if n := c.master.consumersOfTemp(d); n > 0 {
+	if n := c.master.temps.consumersOf(d); n > 0 {
 		return broker.Errorf(broker.KindInUse, op, "%s has %d consumers", d, n)
 	}
 	c.mu.Lock()
@@ -200,12 +205,13 @@ func (c *localConn) DeleteTemp(d message.Destination) error {
 	if !owned {
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s belongs to another connection", d)
 	}
-	c.master.deleteTemp(d)
+	c.master.temps.delete(d)
 	return nil
 }
 
-// consumersOfTemp returns how many consumers a temporary destination has.
-func (ms *master) consumersOfTemp(d message.Destination) int64 {
+// consumersOf returns how many consumers a temporary destination has.
+func (ts *tempDestinations) consumersOf(d message.Destination) int64 {
+	ms := ts.master
 	ms.registry.mu.RLock()
 	defer ms.registry.mu.RUnlock()
 	switch x := ms.registry.temps[d].(type) {
@@ -217,21 +223,23 @@ func (ms *master) consumersOfTemp(d message.Destination) int64 {
 	return 0
 }
 
-func (ms *master) deleteTemp(d message.Destination) { ms.deleteTempFor(d, ledger.TemporaryDeleted) }
+func (ts *tempDestinations) delete(d message.Destination) { ts.deleteFor(d, ledger.TemporaryDeleted) }
 
-// deleteTempFor deletes a temporary destination. Its messages exit with the given reason.
-func (ms *master) deleteTempFor(d message.Destination, reason ledger.Reason) {
-	inGrace := ms.inTempGrace()
+// deleteFor deletes a temporary destination. Its messages exit with the given reason.
+func (ts *tempDestinations) deleteFor(d message.Destination, reason ledger.Reason) {
+	ms := ts.master
+	inGrace := ts.inGrace()
 	ms.registry.mu.Lock()
 	ms.detached.noteDeletedLocked(d, inGrace)
 	x := ms.registry.temps[d]
 	delete(ms.registry.temps, d)
 	ms.registry.mu.Unlock()
-	ms.releaseTemp(d, x, reason)
+	ts.release(d, x, reason)
 }
 
-// releaseTemp releases the *mailbox or *topic of a temporary destination that has left the registry.
-func (ms *master) releaseTemp(d message.Destination, x any, reason ledger.Reason) {
+// release releases the *mailbox or *topic of a temporary destination that has left the registry.
+func (ts *tempDestinations) release(d message.Destination, x any, reason ledger.Reason) {
+	ms := ts.master
 	switch x := x.(type) {
 	case *mailbox:
 		ms.registry.resources.release(&x.charge)
@@ -246,7 +254,7 @@ func (c *localConn) CheckTemp(d message.Destination) error {
 	if !d.Kind.IsTemp() || d.Composite() {
 		return nil
 	}
-	c.master.reserveTemp(d)
+	c.master.temps.reserve(d)
 	reg := &c.master.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
@@ -267,12 +275,12 @@ func (c *localConn) ForceDeleteTemp(d message.Destination) error {
 		}
 		return c.DeleteTemp(d) // DeleteTemp returns the appropriate error
 	}
-	c.master.deleteTemp(d)
+	c.master.temps.delete(d)
 	return nil
 }
 
 // unknownOwner is the connection id of the detached client that holds the reserved temporary
-// destinations; see reserveTemp. No connection has this id.
+// destinations; see tempDestinations.reserve. No connection has this id.
 const unknownOwner = ""
 
 // An ownership names the connection that owns a temporary destination. The owner changes, under the
@@ -311,17 +319,17 @@ func (c *localConn) endTempWithConn(d message.Destination) {
 	switch expected := c.expected.Load(); {
 	case expected && c.returns() && c.detachTemp(d):
 	case expected && c.master.handover.begun.Load():
-		c.master.deleteTempFor(d, ledger.NotHandedOver)
+		c.master.temps.deleteFor(d, ledger.NotHandedOver)
 	case c.Info().Via != "" && c.parkMirror(d):
 	default:
-		c.master.deleteTemp(d)
+		c.master.temps.delete(d)
 	}
 }
 
 // parkMirror keeps the messages of a bridge's temporary queue for the next bridge of the same user, and reports whether it did.
 // The name becomes free, because the requester may fail over to this broker.
 func (c *localConn) parkMirror(dest message.Destination) bool {
-	inGrace, reg := c.master.inTempGrace(), &c.master.registry
+	inGrace, reg := c.master.temps.inGrace(), &c.master.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	box, ok := reg.temps[dest].(*mailbox)
@@ -388,8 +396,14 @@ func (c *localConn) detachTemp(dest message.Destination) bool {
 func (c *localConn) takeOverTempLocked(dest message.Destination, via string, temp any) bool {
 	ds := &c.master.detached
 	d := ds.holder(tempOwner(temp))
-	reserved := d != nil && d.conn.Info().ID == unknownOwner
-	if d == nil || !reserved && d != ds.of(c) || c.countTemps() >= maxTemps || !own(c, &c.mu.temps, dest) {
+	if d == nil {
+		return false
+	}
+	reserved := d.conn.Info().ID == unknownOwner
+	if mayTake := reserved || d == ds.of(c); !mayTake || c.countTemps() >= maxTemps {
+		return false
+	}
+	if !own(c, &c.mu.temps, dest) {
 		return false
 	}
 	delete(d.temps, dest)
@@ -411,17 +425,18 @@ func (c *localConn) deleteDetachedTemp(dest message.Destination) (owned bool) {
 	}
 	reg.mu.Unlock()
 	if owned {
-		c.master.deleteTemp(dest)
+		c.master.temps.delete(dest)
 	}
 	return owned
 }
 
-// reserveTemp creates an unknown temporary destination without an owner, during Config.TempGrace
+// reserve creates an unknown temporary destination without an owner, during Config.TempGrace
 // after Start. Replies are then accepted at once, although their requester has not reconnected yet.
 // The first connection that creates the destination gets it with its messages. Otherwise it is
 // deleted when the grace period ends. If a limit is reached, the destination stays unknown.
-func (ms *master) reserveTemp(dest message.Destination) {
-	if !ms.inTempGrace() || ms.generated(dest.Name) || broker.CheckName("", dest) != nil {
+func (ts *tempDestinations) reserve(dest message.Destination) {
+	ms := ts.master
+	if !ts.inGrace() || ts.generated(dest.Name) || broker.CheckName("", dest) != nil {
 		return
 	}
 	reg := &ms.registry
@@ -435,20 +450,21 @@ func (ms *master) reserveTemp(dest message.Destination) {
 	if len(d.temps) >= maxTemps {
 		return
 	}
-	if taken, err := ms.chargeDestination("send", dest, creator{limited: true}); err == nil {
+	if taken, err := ms.registry.chargeDestination("send", dest, creator{limited: true}); err == nil {
 		d.temps[dest] = struct{}{}
-		ms.addTempLocked(dest, d.conn, taken)
+		ts.addLocked(dest, d.conn, taken)
 	}
 }
 
-// inTempGrace reports whether clients may still create the temporary destinations of an earlier
+// inGrace reports whether clients may still create the temporary destinations of an earlier
 // master again. The first master of a cluster has no such period.
-func (ms *master) inTempGrace() bool {
+func (ts *tempDestinations) inGrace() bool {
+	ms := ts.master
 	return ms.edgeGate.openFor(time.Now()) < ms.cfg.TempGrace && ms.cfg.Store.PreviousTermIndex() != 0
 }
 
 // noteDeletedLocked records that this master has deleted a temporary destination, so that
-// reserveTemp does not create it again.
+// tempDestinations.reserve does not create it again.
 func (ds *detached) noteDeletedLocked(dest message.Destination, inGrace bool) {
 	switch {
 	case !inGrace:
@@ -463,8 +479,8 @@ func (ds *detached) noteDeletedLocked(dest message.Destination, inGrace bool) {
 // generated reports whether a master has generated the name of a temporary destination. No client
 // creates such a destination again. OpenWire clients generate similar names, but theirs contain
 // further colons.
-func (ms *master) generated(name string) bool {
-	rest, ours := strings.CutPrefix(name, "ID:"+ms.cfg.Name+"-")
+func (ts *tempDestinations) generated(name string) bool {
+	rest, ours := strings.CutPrefix(name, "ID:"+ts.master.cfg.Name+"-")
 	return ours && !strings.Contains(rest, ":")
 }
 

@@ -506,7 +506,7 @@ func (b *dlqMove) publishToTopics() {
 	topics := b.to.topics()
 	audit, published := newTopicAudit(len(topics)), forReplay(b.letter, b.topicTargets())
 	for _, t := range topics {
-		b.to.epoch.publish(t.master.currentTopic(t), published, b.to.boxes, nil, 0, len(b.to.boxes) > 0, audit)
+		b.to.epoch.publish(t.master.registry.currentTopic(t), published, b.to.boxes, nil, 0, len(b.to.boxes) > 0, audit)
 	}
 }
 

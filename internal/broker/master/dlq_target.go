@@ -147,7 +147,7 @@ func (dl *deadLetterRouter) createTarget(letter *message.Message) (g dlqTarget, 
 		g.topic, err = ms.registry.topic(createDLQOp, d)
 	} else {
 		g.boxes = make([]*mailbox, 1)
-		g.boxes[0], err = ms.queueFor(ms.ctx, createDLQOp, d, ms.deadLetterCreator(letter))
+		g.boxes[0], err = ms.registry.queueFor(ms.ctx, createDLQOp, d, ms.registry.deadLetterCreator(letter))
 	}
 	if err != nil {
 		return g, err

@@ -126,9 +126,9 @@ func (x *exit) count(n uint64, stored bool) {
 	if box.topicLedger != nil {
 		box.topicLedger.Add(x.reason, n)
 	}
-	ms.totals.Add(x.reason, n)
+	ms.accounts.totals.Add(x.reason, n)
 	ms.trace.exit(x, stored)
-	ms.exitLog.Note(ledger.Subject{Destination: box.dest, Durable: box.durable, Reason: x.reason, InBin: x.bin != 0}, n, x.msg)
+	ms.accounts.log.Note(ledger.Subject{Destination: box.dest, Durable: box.durable, Reason: x.reason, InBin: x.bin != 0}, n, x.msg)
 }
 
 // countVolatile records that n non-persistent messages have left.

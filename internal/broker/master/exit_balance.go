@@ -8,11 +8,20 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
+// accounts holds what the master counts and logs about the messages of all destinations together.
+type accounts struct {
+	master *master
+	totals ledger.Counters
+	log    *ledger.Log
+}
+
+func (ac *accounts) init(ms *master) { ac.master, ac.log = ms, ledger.NewLog(ms.cfg.Logger) }
+
 // Totals returns the counts by reason of the whole broker since this node became master,
 // including destinations that were deleted. Enqueued, Recovered and Pending are not set.
 func (b *Broker) Totals() ledger.Balance {
 	if ms := b.current(); ms != nil {
-		return ms.totals.Balance(0)
+		return ms.accounts.totals.Balance(0)
 	}
 	return ledger.Balance{}
 }
@@ -69,22 +78,22 @@ func (t *topic) balance(durables []*mailbox) ledger.Balance {
 
 // notEnqueued counts a confirmed message that did not enter a destination. l is the ledger
 // of that destination, nil if the destination does not exist.
-func (ms *master) notEnqueued(reason ledger.Reason, to message.Destination, l *ledger.Counters, m *message.Message, from *localConn) {
+func (ac *accounts) notEnqueued(reason ledger.Reason, to message.Destination, l *ledger.Counters, m *message.Message, from *localConn) {
 	if l != nil {
 		l.Add(reason, 1)
 	}
-	ms.totals.Add(reason, 1)
-	ms.trace.notEnqueued(reason, ms.trace.placeNamed(to), m, from)
-	ms.exitLog.Note(ledger.Subject{Destination: to, Reason: reason}, 1, m)
+	ac.totals.Add(reason, 1)
+	ac.master.trace.notEnqueued(reason, ac.master.trace.placeNamed(to), m, from)
+	ac.log.Note(ledger.Subject{Destination: to, Reason: reason}, 1, m)
 }
 
 func (c *localConn) CountRefused(m *message.Message) {
-	c.master.notEnqueued(ledger.Refused, m.Destination, c.master.ledgerOf(m.Destination), m, c)
+	c.master.accounts.notEnqueued(ledger.Refused, m.Destination, c.master.registry.ledgerOf(m.Destination), m, c)
 }
 
 // ledgerOf returns the ledger of a destination, nil if the destination does not exist.
-func (ms *master) ledgerOf(d message.Destination) *ledger.Counters {
-	switch q, t := ms.registry.find(d); {
+func (reg *registry) ledgerOf(d message.Destination) *ledger.Counters {
+	switch q, t := reg.find(d); {
 	case q != nil:
 		return &q.ledger
 	case t != nil:
@@ -128,7 +137,8 @@ func (a *balanceAudit) check() {
 }
 
 // auditLoop periodically checks the balances, until the node stops being master.
-func (ms *master) auditLoop() {
+func (ac *accounts) auditLoop() {
+	ms := ac.master
 	audit, strands, virtual := balanceAudit{master: ms}, strandAudit{master: ms}, virtualAudit{master: ms}
 	t := time.NewTicker(auditPeriod)
 	defer t.Stop()
@@ -146,7 +156,8 @@ func (ms *master) auditLoop() {
 }
 
 // logDiscardedAtStop logs the non-persistent messages that are lost because this node stops being master.
-func (ms *master) logDiscardedAtStop() {
+func (ac *accounts) logDiscardedAtStop() {
+	ms := ac.master
 	messages, destinations := ms.handover.countVolatile()
 	if messages -= ms.handover.passed.Load(); messages > 0 {
 		ms.cfg.Logger.Warn("Discarding messages that are only in memory: this node is no longer master", "messages", messages, "destinations", destinations)

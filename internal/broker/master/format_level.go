@@ -7,14 +7,18 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// raiseFormatLevel logs store.FormatLevel, unless the log has it. It is the first step of a term, so
+// A formatUpgrade brings a store of an earlier release to store.FormatLevel.
+type formatUpgrade struct{ master *master }
+
+// raiseLevel logs store.FormatLevel, unless the log has it. It is the first step of a term, so
 // all other code may use every format. No member is asked, because a node that cannot read that level
 // is refused as a peer.
 //
 // Below that level, a master may have served without knowing handovers or the markers of backfills.
 // Such a record is reliable only if it is from the previous term. The same batch deletes the others,
 // so that a master can trust every record that it finds afterwards.
-func (ms *master) raiseFormatLevel() error {
+func (u *formatUpgrade) raiseLevel() error {
+	ms := u.master
 	st := ms.cfg.Store
 	if st.Level() >= store.FormatLevel {
 		return nil
@@ -23,7 +27,7 @@ func (ms *master) raiseFormatLevel() error {
 	b.Level(store.FormatLevel)
 	for _, q := range st.Queues() {
 		switch {
-		case isHandoverQueue(&q) && !ms.beganInPreviousTerm(q.ID):
+		case isHandoverQueue(&q) && !u.beganInPreviousTerm(q.ID):
 			ms.cfg.Logger.Warn(handoverDiscarded, "error", "another node was master in the meantime")
 			b.DeleteQueue(q.ID)
 		case isMarker(&q) && !strings.HasPrefix(q.Name, markerPrefix(st.PreviousTermIndex())):
@@ -38,9 +42,9 @@ func (ms *master) raiseFormatLevel() error {
 }
 
 // beganInPreviousTerm reports whether the first message of a queue is known to be from the previous term.
-func (ms *master) beganInPreviousTerm(q store.QueueID) bool {
-	previous := ms.cfg.Store.PreviousTermIndex()
-	first, err := walkQueue(ms.cfg.Store, q).next()
+func (u *formatUpgrade) beganInPreviousTerm(q store.QueueID) bool {
+	previous := u.master.cfg.Store.PreviousTermIndex()
+	first, err := walkQueue(u.master.cfg.Store, q).next()
 	if err != nil || first == nil {
 		return false
 	}
@@ -50,7 +54,8 @@ func (ms *master) beganInPreviousTerm(q store.QueueID) bool {
 // finishJobRestore schedules the messages in the queue removedJobs. Only a store from below
 // store.FormatLevel has any, because a removed job was then restored like a message. The work can
 // need disk space and outlast a term, so it runs in the background of each master.
-func (ms *master) finishJobRestore() {
+func (u *formatUpgrade) finishJobRestore() {
+	ms := u.master
 	for _, q := range ms.cfg.Store.Queues() {
 		if q.Kind != store.KindQueue || q.Name != removedJobs {
 			continue

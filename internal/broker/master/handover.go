@@ -256,7 +256,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 		ms.retained.logVolatileNotes(ctx)
 	}
 	ms.handover.passed.Store(report.Messages)
-	report.Discarded += int64(ms.totals.Balance(0).Count(ledger.NotHandedOver))
+	report.Discarded += int64(ms.accounts.totals.Balance(0).Count(ledger.NotHandedOver))
 	report.Unacknowledged = ms.handover.unacknowledgedConsumers()
 	return report, err
 }

@@ -359,7 +359,7 @@ func (ds *detached) expire(now time.Time) (more bool) {
 		d.conn.Cancel()
 	}
 	for dest, temp := range temps {
-		ds.master.releaseTemp(dest, temp, ledger.NotResumed)
+		ds.master.temps.release(dest, temp, ledger.NotResumed)
 	}
 	return more
 }

@@ -145,7 +145,7 @@ func (d *detachedClient) restoreTemp(dest message.Destination) (any, error) {
 		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s is not a new temporary destination", dest)
 	}
 	d.temps[dest] = struct{}{}
-	return c.master.addTempLocked(dest, c, reg.resources.force(destinationCharge(c.account(resDestination), dest))), nil
+	return c.master.temps.addLocked(dest, c, reg.resources.force(destinationCharge(c.account(resDestination), dest))), nil
 }
 
 // subscription restores a subscription of c with the messages that its user may receive. d may be nil.
@@ -254,7 +254,7 @@ func (im *importer) messages(owner string, box *mailbox, list []queue.Carried) {
 func (im *importer) discard(list []queue.Carried) {
 	for _, c := range list {
 		m := c.Value.(*message.Message)
-		im.master.notEnqueued(ledger.DestinationDeleted, m.Destination, nil, m, nil)
+		im.master.accounts.notEnqueued(ledger.DestinationDeleted, m.Destination, nil, m, nil)
 	}
 	im.report.Discarded += int64(len(list))
 }

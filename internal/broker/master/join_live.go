@@ -23,7 +23,7 @@ type liveJoin struct {
 // The subscription has joined the names in earlier, and all its joins share audit.
 func (s *subscription) joinWithRetained(d message.Destination, earlier []message.Destination, audit *topicAudit) (err error) {
 	ms := s.conn.master
-	ms.countCreators()
+	ms.registry.countCreators()
 	var t *topic
 	if !s.conn.virtualTopics().watches(d) {
 		if t, err = ms.registry.topicFor("subscribe", d, s.creator()); err != nil {
@@ -94,7 +94,7 @@ func (l *source) replay(m *message.Message, admitted int64) {
 func (s *subscription) joinTopic(d message.Destination) error {
 	const op = "subscribe"
 	ms := s.conn.master
-	ms.countCreators()
+	ms.registry.countCreators()
 	reg := &ms.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -123,7 +123,7 @@ func (s *subscription) listenLocked(d message.Destination, t *topic) {
 	}
 	ms := s.conn.master
 	name := fmt.Sprintf("%s#%d", d.Name, ms.ids.Add(1))
-	s.box = &mailbox{name: name, dest: d, shard: ms.shardOf(name)}
+	s.box = &mailbox{name: name, dest: d, shard: ms.registry.shardOf(name)}
 	s.box.withPolicy(ms, d).label = ms.trace.place(d, nil)
 	if s.pool == nil && t != nil { // the subscription has only this topic
 		s.box.topicLedger = &t.ledger

@@ -306,7 +306,10 @@ func (rs *resources) checkMatches(op string) error {
 
 // account returns the user whose limit applies to a resource of the connection, or "". c may be nil.
 func (c *localConn) account(kind resource) string {
-	if c == nil || c.master.registry.resources.limit[kind].user == nil || c.Info().Trusted && c.Info().User == "" {
+	if c == nil || c.master.registry.resources.limit[kind].user == nil {
+		return ""
+	}
+	if c.Info().Trusted && c.Info().User == "" { // the broker itself
 		return ""
 	}
 	return limits.UserKey(c.UserID())

@@ -2,17 +2,12 @@ package master
 
 import (
 	"cmp"
-	"context"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // mayConsume returns an error if the connection has reached its consumer limit. As in ActiveMQ, an
@@ -65,7 +60,7 @@ func (c *localConn) chargeConsumer(spec *broker.Spec, all []message.Destination,
 		want.bytes += int32(len(spec.Queues))
 	}
 	if want.user != "" {
-		c.master.countCreators()
+		c.master.registry.countCreators()
 	}
 	if spec.IsDurable() && spec.Group == "" {
 		want.user = "" // the durable subscription is counted instead
@@ -199,12 +194,14 @@ func (c *localConn) ReserveSubscriptions(count func() int) (release func(), err 
 	if user == "" {
 		return func() {}, nil
 	}
-	c.master.countCreators()
+	c.master.registry.countCreators()
 	n, one, rs := count(), charge{user: user, kind: resConsumer}, &c.master.registry.resources
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	u := rs.limit[resConsumer].user
-	if maximum := u.Of(user); n > 0 && maximum > 0 && u.used[user]+n > maximum && u.consumers[user] > 0 {
+	maximum := u.Of(user)
+	exceedsLimit := n > 0 && maximum > 0 && u.used[user]+n > maximum
+	if exceedsLimit && u.consumers[user] > 0 {
 		return nil, broker.Errorf(broker.KindResourceLimit, "resume session", "user %.*s has %d %s, the session has %d more, and the limit is %d (usage.%s)",
 			broker.MaxLoggedName, user, u.used[user], u.noun, n, maximum, u.key)
 	}
@@ -228,147 +225,4 @@ func (rs *resources) takeReserved(c *localConn, want charge) charge {
 	}
 	rs.addLocked(want, 1)
 	return want
-}
-
-// creatorKey is the record in queueState that names the user who created a queue or a durable subscription.
-// It is written only while a limit per user applies.
-const creatorKey = "creator"
-
-// A creator identifies the client that causes a destination to be created. The zero value stands
-// for the configuration, an operator, or the broker when it moves a message that it has already
-// accepted. The limits do not apply to the zero value.
-type creator struct {
-	limited  bool
-	user     string // see localConn.account
-	resumes  bool   // a subscription is restored, so that not even MaxDestinations applies
-	outsider bool   // an operator, a job or an application of another protocol, which must not disturb an MQTT session
-}
-
-// creator returns the creator of the destinations that the connection uses. c may be nil.
-// The scheduler's connection delivers and moves messages that are already stored.
-func (c *localConn) creator() creator {
-	if c == nil || c == c.master.scheduler.c {
-		return creator{outsider: c != nil}
-	}
-	return creator{limited: true, user: c.account(resDestination), outsider: !c.usesSessions() && c.Info().Via == "" && !c.isPermittedMigration()}
-}
-
-// creator returns the creator of the destinations that the subscription names.
-func (s *subscription) creator() creator {
-	by := s.conn.creator()
-	by.limited, by.resumes = by.limited && !s.spec.Resumed, s.spec.Resumed
-	return by
-}
-
-// deadLetterCreator returns the creator of a dead letter queue. Once half of the destinations exist, an individual
-// one counts toward the user who has created its source. That user could otherwise replace sources until no destination is left.
-func (ms *master) deadLetterCreator(letter *message.Message) creator {
-	rs := &ms.registry.resources
-	if !rs.halfOfDestinations() || letter.Destination == sharedQueueOf(&ms.policy(letter.Original).DeadLetter) {
-		return creator{}
-	}
-	ms.countCreators()
-	box, t := ms.registry.find(letter.Original)
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	switch {
-	case box != nil:
-		return creator{user: box.charge.user}
-	case t != nil:
-		return creator{user: t.charge.user}
-	}
-	return creator{}
-}
-
-// createScheduled creates the destinations of a message when the message is scheduled, and refuses
-// the message if that exceeds a limit. The limits must be enforced now, because they do not apply
-// later, when the message is due.
-func (c *localConn) createScheduled(ctx context.Context, m *message.Message) error {
-	if !c.creator().limited {
-		return nil
-	}
-	list, err := m.Destination.Split()
-	if err != nil {
-		return &broker.Error{Kind: broker.KindInvalidDestination, Op: "send", Err: err}
-	}
-	for _, d := range list {
-		if d.Kind != message.Queue && d.Kind != message.Topic {
-			continue
-		}
-		if c.isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips sessions.checkQueue, but the due message does not
-			continue
-		}
-		// The scheduler handles other errors when the message is due.
-		if _, err := c.master.router.routeFor(ctx, "send", d, m, c); broker.KindOf(err) == broker.KindResourceLimit || broker.KindOf(err) == broker.KindInUse || broker.EndsConnection(err) {
-			return err
-		}
-	}
-	return nil
-}
-
-// chargeDestination counts a new destination, or refuses it. The registry's write lock is held.
-func (ms *master) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
-	rs := &ms.registry.resources
-	want := destinationCharge(by.user, d)
-	if op == createDLQOp {
-		by.limited = false
-	} else if d.Kind == message.Topic && broker.IsAdvisory(d) { // any reader may create it, so only its memory and matches count
-		fixed := slices.Contains(advisorySubjects[:], strings.TrimPrefix(d.Name, broker.AdvisoryPrefix)) // Java clients cannot connect without these
-		want.user, want.weight, by.limited = "", 0, by.limited && !fixed
-	}
-	if !by.limited {
-		return rs.force(want), nil
-	}
-	take := func() (charge, error) {
-		if err := rs.checkMatches(op); err != nil && ms.registry.watched(d) {
-			return charge{}, err
-		}
-		return rs.take(op, want)
-	}
-	c, err := take()
-	if err != nil && ms.registry.evictIdleTopics() {
-		return take()
-	}
-	return c, err
-}
-
-// watched reports whether a subscription with wildcards would receive from a destination. The lock is held.
-func (d *registry) watched(to message.Destination) bool {
-	for s := range d.watchers.candidates(to.Name) {
-		if s.watching(to) {
-			return true
-		}
-	}
-	return false
-}
-
-func durableCharge(user string, sub *store.Subscription, sel *selector.Selector) charge {
-	return chargeFor(resDurable, user, limits.DurableBytes, len(sub.Client)+len(sub.Name)+len(sub.Topic), sel.Size())
-}
-
-// recordCreator stores the name of the user who created a queue or a durable subscription, so that
-// later masters can count it toward that user's limit.
-func (ms *master) recordCreator(id store.QueueID, user string) {
-	if user != "" {
-		ms.retained.state.set(id, creatorKey, url.QueryEscape(user))
-	}
-}
-
-// countCreators adds the stored queues and durable subscriptions to the counts of their users. The first
-// call does the work, and other calls wait for it. No lock may be held.
-func (ms *master) countCreators() {
-	reg := &ms.registry
-	if reg.resources.limit[resDestination].user == nil && reg.resources.limit[resDurable].user == nil {
-		return
-	}
-	reg.creators.Do(func() {
-		if !ms.retained.state.awaitLoaded() {
-			return
-		}
-		for _, box := range reg.boxes() {
-			if user, err := url.QueryUnescape(ms.retained.state.get(box.id, creatorKey)); err == nil && user != "" {
-				reg.resources.assign(&box.charge, user)
-			}
-		}
-	})
 }

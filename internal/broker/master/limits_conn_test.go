@@ -161,7 +161,7 @@ func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
 	cancel()
 	for i := range 10 * maximum {
 		q := queueNamed(fmt.Sprint("q", i))
-		_, _ = ann.local().master.queueFor(ended, "send", q, ann.local().creator())
+		_, _ = ann.local().master.registry.queueFor(ended, "send", q, ann.local().creator())
 		if finished, started := ann.local().master.registry.beginCreate(q.Name); started {
 			ann.local().master.registry.endCreate(q.Name)
 		} else {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -29,6 +28,8 @@ type master struct {
 	wg          sync.WaitGroup
 	shards      []*shard
 	registry    registry
+	temps       tempDestinations
+	collector   collector
 	durables    durables
 	sessions    sessions
 	router      router
@@ -38,9 +39,9 @@ type master struct {
 	advisor     advisor
 	scheduler   scheduler
 	ruleSet     atomic.Pointer[ruleSet] // see rules
-	reloading   sync.Mutex              // held during Broker.Reload
-	uncreated   sync.Map                // the configured destinations whose creation failed, as keys; a reload retries them
-	reloaded    chan struct{}           // wakes the slowMonitor after a reload
+	reloader    reloader
+	separators  pathSeparators
+	upgrade     formatUpgrade
 	openTxs     openTransactions
 	unlogged    atomic.Int64 // see maxUnlogged
 	branches    branches     // XA branches
@@ -50,9 +51,8 @@ type master struct {
 	deadLetters deadLetterRouter
 	admin       admin
 	orphanAcks  orphanAcks
-	totals      ledger.Counters // sum over all destinations
+	accounts    accounts
 	trace       tracer
-	exitLog     *ledger.Log
 	conns       connTable
 	deferred    deferredWork
 	handover    handoverProgress
@@ -69,15 +69,16 @@ type master struct {
 
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
-	ms := &master{broker: b, cfg: cfg, host: b.host, reloaded: make(chan struct{}, 1), began: time.Now()}
+	ms := &master{broker: b, cfg: cfg, host: b.host, separators: pathSeparators(cfg.Virtual.PathSeparators), began: time.Now()}
 	ms.durables.master, ms.sessions.master = ms, ms
+	ms.registry.master, ms.upgrade.master, ms.temps.master, ms.collector.master = ms, ms, ms, ms
 	rules, err := newRuleSet(ms, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations}, 1)
 	if err != nil {
 		return nil, err
 	}
 	ms.ruleSet.Store(rules)
 	ms.ctx, ms.cancel = context.WithCancel(ctx)
-	if err := ms.raiseFormatLevel(); err != nil {
+	if err := ms.upgrade.raiseLevel(); err != nil {
 		ms.cancel()
 		return nil, err
 	}
@@ -91,7 +92,8 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.branches.init(ms)
 	ms.admission.limit = cfg.Limits.InFlight
 	ms.trace.init(ms)
-	ms.exitLog = ledger.NewLog(cfg.Logger)
+	ms.accounts.init(ms)
+	ms.reloader.init(ms)
 	ms.bin.master, ms.deadLetters.master, ms.admin.master = ms, ms, ms
 	ms.advisor.init(ms)
 	ms.usage.init(ms)
@@ -105,7 +107,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.detached.init(ms)
 	ms.wills.init(ms)
 	ms.edgeGate.init(ms)
-	ms.registry.load(ms)
+	ms.registry.load()
 	ms.branches.recoverAll()
 	for _, s := range ms.shards {
 		ms.wg.Go(s.run)
@@ -121,14 +123,14 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	ms.advisor.enqueue(Event{Kind: masterStarted})
 	ms.wg.Go(ms.detached.run)
-	ms.wg.Go(ms.gcLoop)
+	ms.wg.Go(ms.collector.run)
 	ms.wg.Go(ms.durables.sharedCleanupLoop)
-	ms.wg.Go(ms.finishJobRestore)
+	ms.wg.Go(ms.upgrade.finishJobRestore)
 	ms.wg.Go(ms.bin.expiryLoop)
-	ms.wg.Go(ms.auditLoop)
+	ms.wg.Go(ms.accounts.auditLoop)
 	ms.wg.Go(newSlowMonitor(ms).run)
 	if len(cfg.Destinations) > 0 {
-		ms.wg.Go(ms.createConfigured)
+		ms.wg.Go(ms.registry.createConfigured)
 	}
 	if !cfg.NoScheduler {
 		ms.wg.Go(ms.scheduler.run)
@@ -158,11 +160,11 @@ func (ms *master) abort(err error) {
 }
 
 func (ms *master) stop(err error) {
-	ms.logDiscardedAtStop()
+	ms.accounts.logDiscardedAtStop()
 	ms.abort(err)
 	ms.relays.served.Wait()
 	ms.wg.Wait()
-	ms.exitLog.Close()
+	ms.accounts.log.Close()
 	if ms.cfg.Spill != nil {
 		if err := ms.cfg.Spill.Clear(); err != nil { // the spilled messages are lost with the term
 			ms.cfg.Logger.Warn("Cannot delete spilled messages", "err", err)
@@ -185,4 +187,38 @@ func put[K comparable, V any](m *map[K]V, k K, v V) {
 		*m = map[K]V{}
 	}
 	(*m)[k] = v
+}
+
+// proposeAndWait proposes a batch of one operation and waits for its outcome. If the argument then
+// is not nil, it is called with the outcome in log order, before later entries take effect. It is
+// called even if ctx has ended.
+func (ms *master) proposeAndWait(ctx context.Context, op string, b *store.Batch, then func(store.Outcome, error)) (store.Outcome, error) {
+	var out store.Outcome
+	if err := ms.proposeThen(ctx, op, b, func(res store.Result, err error) {
+		if err == nil {
+			out = res.Ops[0]
+		}
+		if then != nil {
+			then(out, err)
+		}
+	}); err != nil {
+		return store.Outcome{}, err
+	}
+	return out, nil
+}
+
+// proposeThen is proposeAndWait for a caller that needs the outcomes of all operations.
+func (ms *master) proposeThen(ctx context.Context, op string, b *store.Batch, then func(store.Result, error)) error {
+	done := make(chan error, 1)
+	ms.propose(b, func(res store.Result, err error) {
+		err = storeError(op, err)
+		then(res, err)
+		done <- err
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return &broker.Error{Kind: broker.KindUnknown, Op: op, Err: ctx.Err()}
+	}
 }

@@ -183,10 +183,10 @@ func TestReloadStartsTheInactivityTimeout(t *testing.T) {
 	box := master.registry.boxes()[0]
 	c.advance(time.Hour)
 	r.reload(defaultEntry(func(p *policy.Policy) { p.GCInactive = true }))
-	if master.inactive(box) {
+	if master.collector.inactive(box) {
 		t.Error("the queue is inactive right after the reload")
 	}
-	if c.advance(time.Hour); !master.inactive(box) {
+	if c.advance(time.Hour); !master.collector.inactive(box) {
 		t.Error("the queue is not inactive after an hour")
 	}
 }

@@ -26,7 +26,7 @@ func (x *exposure) addConn(c *localConn) {
 }
 
 func (x *exposure) addSubscribers(t *topic) {
-	set := t.master.currentTopic(t).recipients()
+	set := t.master.registry.currentTopic(t).recipients()
 	if set == nil || set.exposed.Load() || slices.Contains(x.sets, set) {
 		return
 	}

@@ -62,7 +62,7 @@ func (b *routeBuilder) list(ctx context.Context, op string, l leg, from *localCo
 	if l.to.Kind == message.Topic {
 		_, _ = b.master.registry.topicFor(op, l.to, from.creator())
 	} else {
-		_, _ = b.master.queueFor(ctx, op, l.to, from.creator())
+		_, _ = b.master.registry.queueFor(ctx, op, l.to, from.creator())
 	}
 }
 
@@ -121,7 +121,7 @@ func (b *routeBuilder) add(ctx context.Context, op string, l leg, from *localCon
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s accepts only direct requests, not messages to a list of names, replies or forwarded messages", d)
 	}
 	if d.Kind.IsTemp() {
-		b.master.reserveTemp(d)
+		b.master.temps.reserve(d)
 	}
 	if b.postpones(l) {
 		return nil

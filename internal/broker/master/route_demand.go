@@ -120,7 +120,7 @@ func (s *subscription) announceDemand(previous *broker.Principal) {
 		ms.advisor.enqueue(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn, Consumer: s, Count: count, update: true})
 	}
 	if rules := ms.rules(); rules.Virtual.ConsumerDemand {
-		ms.adviseVirtualChanges(s.virtualDemand(rules, previous, count), s.virtualDemand(rules, current, count))
+		ms.advisor.announceVirtualChanges(s.virtualDemand(rules, previous, count), s.virtualDemand(rules, current, count))
 	}
 }
 

@@ -41,7 +41,7 @@ func (r *router) consumerQueues(v *policy.VirtualTopic, topic string) (all []*ma
 		add(d.queues[name])
 	}
 	byAlias := func(name string) bool {
-		alias, ok := r.master.queueAlias(v, name)
+		alias, ok := r.master.separators.queueAlias(v, name)
 		return ok && reaches(pattern, alias)
 	}
 	if r.master.cfg.Virtual.PathSeparators != "" {

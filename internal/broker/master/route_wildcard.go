@@ -298,15 +298,15 @@ func (s *subscription) changesMeaning(d message.Destination, old, next virtualTo
 	becomesConsumerQueue := watches && !old.feed(d) && next.feed(d)
 	createsQueue := becomesConsumerQueue && s.isApplication() && !s.spec.Browser
 	gainsAlias := func(queue string) bool {
-		return s.conn.authEnabled() && slices.ContainsFunc(ms.queueAliases(next, queue), func(alias string) bool {
-			return !slices.Contains(ms.queueAliases(old, queue), alias)
+		return s.conn.authEnabled() && slices.ContainsFunc(ms.separators.queueAliases(next, queue), func(alias string) bool {
+			return !slices.Contains(ms.separators.queueAliases(old, queue), alias)
 		})
 	}
 	if watches != next.watches(d) || createsQueue || gainsAlias(d.Name) {
 		return true
 	}
 	differs := func(queue string) bool {
-		if queue == d.Name || !hasWildcard(queue) && !ms.unconverted(queue) {
+		if queue == d.Name || !hasWildcard(queue) && !ms.separators.unconverted(queue) {
 			return false
 		}
 		reads := func(virtual virtualTopics) bool {

@@ -48,7 +48,7 @@ func TestReloadLeavesNoConsumerWithOldVirtualTopics(t *testing.T) {
 		simulate(t, fmt.Sprint(c), func(t *testing.T) {
 			r := newRig(t, func(cfg *Config) { cfg.Virtual = virtualTopicRules(c.before, "C.*.").Virtual })
 			if c.existing != "" {
-				r.b.current().createDestinations([]message.Destination{queueNamed(c.existing)})
+				r.b.current().registry.createDestinations([]message.Destination{queueNamed(c.existing)})
 			}
 			spec, next := broker.Spec{Destination: queueNamed(c.consumer)}, virtualTopicRules(c.after, "C.*.")
 			early := r.connect("").subscribe(spec)
@@ -84,10 +84,10 @@ func TestSubscribeRepeatsItsChecksAfterAReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, withPermissions)
 		m, a, opened := r.b.current(), r.login("r"), make(chan error, 1)
-		first, err := m.nextRules(Rules{})
+		first, err := m.reloader.nextRules(Rules{})
 		r.must(err)
 		first.declared = make(chan struct{})
-		r.must(m.install(first))
+		r.must(m.reloader.install(first))
 		r.login("root").sends(queueNamed("t.full"), 1, 1)
 		go func() { opened <- a.trySubscribe(broker.Spec{Destination: queueNamed("t.full,t.a.V.>,topic://t.new")}) }()
 		synctest.Wait()

@@ -315,7 +315,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 			return nil
 		}
 		send = outgoing{msg: send.msg, size: int64(m.Size())}
-		if send.only, err = ms.queue(ms.ctx, createDLQOp, send.msg.Destination); err == nil {
+		if send.only, err = ms.registry.queue(ms.ctx, createDLQOp, send.msg.Destination); err == nil {
 			if o.routesLetter(send.msg) {
 				send.only = nil
 			}
@@ -448,7 +448,7 @@ func (o *occurrence) done(err error) {
 	o.s.complete(o.job)
 	if !broker.EndsConnection(err) {
 		if m := o.send.msg; m != nil {
-			o.s.master.notEnqueued(ledger.DestinationDeleted, m.Destination, nil, m, o.s.c)
+			o.s.master.accounts.notEnqueued(ledger.DestinationDeleted, m.Destination, nil, m, o.s.c)
 		}
 		o.s.master.cfg.Logger.Warn("A scheduled message was not delivered", "job", jobName(o.job.ID), "err", err)
 	}
@@ -464,7 +464,7 @@ func (o *occurrence) applied(_ *op, res store.Result) error {
 		o.s.arrived(store.JobPos{Due: o.fire.Next, ID: o.job.ID})
 	}
 	if m := o.unroutable; m != nil {
-		o.s.master.notEnqueued(ledger.Unroutable, m.Destination, nil, m, o.s.c)
+		o.s.master.accounts.notEnqueued(ledger.Unroutable, m.Destination, nil, m, o.s.c)
 		if o.send.msg != nil {
 			o.s.master.observe(Event{Kind: MessageDead, Destination: m.Destination, Message: m})
 		}

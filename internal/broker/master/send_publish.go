@@ -40,7 +40,7 @@ func (c *localConn) publishInMemory(s *outgoing, bytes int64, arrived bool) {
 	enqueued, targets := arrived || len(rest)+len(s.late) > 0, append(slices.Clip(s.boxes), s.late...)
 	audit, published := c.master.duplicates.published.audit(s), forReplay(s.msg, s.topics)
 	for i := len(s.topics) - 1; i >= 0; i-- {
-		t := c.master.currentTopic(s.topics[i].topic)
+		t := c.master.registry.currentTopic(s.topics[i].topic)
 		if s.epoch.publish(t, published, targets, c, bytes, enqueued, audit) {
 			bytes = 0
 		}
@@ -68,22 +68,22 @@ func (c *localConn) notStored(s *outgoing, out *store.Outcome) error {
 
 // duplicate counts a message that is confirmed and dropped as a duplicate.
 func (c *localConn) duplicate(s *outgoing) {
-	l := c.master.ledgerOf(s.msg.Destination)
+	l := c.master.registry.ledgerOf(s.msg.Destination)
 	if l == nil && len(s.boxes) > 0 {
 		l = &s.boxes[0].ledger
 	}
-	c.master.notEnqueued(ledger.Duplicate, s.msg.Destination, l, s.msg, c)
+	c.master.accounts.notEnqueued(ledger.Duplicate, s.msg.Destination, l, s.msg, c)
 }
 
 // countMissing counts a confirmed message without a target, and each target that was deleted
 // before the log applied the message.
 func (c *localConn) countMissing(s *outgoing, out *store.Outcome) {
 	if to := s.msg.Destination; !s.hasTargets() {
-		c.master.notEnqueued(ledger.NoRoute, to, c.master.ledgerOf(to), s.msg, c)
+		c.master.accounts.notEnqueued(ledger.NoRoute, to, c.master.registry.ledgerOf(to), s.msg, c)
 	}
 	for i, box := range s.boxes[:s.stored] {
 		if out != nil && (i >= len(out.Seqs) || out.Seqs[i] == 0) {
-			c.master.notEnqueued(ledger.DestinationDeleted, box.dest, box.topicLedger, s.msg, c)
+			c.master.accounts.notEnqueued(ledger.DestinationDeleted, box.dest, box.topicLedger, s.msg, c)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 		return nil, err
 	}
 	b.mayBin = len(change.Targets)*(64+len(c.UserID()))+len(change.Remove)*32+len(change.Add)*(256+len(client)) < store.PartSize/2
-	c.master.countCreators()
+	c.master.registry.countCreators()
 	if err := b.lock(change.Targets); err != nil {
 		return nil, err
 	}
@@ -113,8 +113,10 @@ func (ss *sessions) dottedTarget(d message.Destination) message.Destination {
 	ms := ss.master
 	converted := ms.dotted(d)
 	consumer, topic, _ := wildcard.CutElements(d.Name, 2)
-	feeds := func(v policy.VirtualTopic) bool { return reaches(v.QueuesOf(ms.dottedTopics(topic)), converted.Name) }
-	if d.Kind == message.Queue && ms.unconverted(consumer) && !slices.ContainsFunc(ms.rules().virtualTopics(), feeds) {
+	feeds := func(v policy.VirtualTopic) bool {
+		return reaches(v.QueuesOf(ms.separators.dottedTopics(topic)), converted.Name)
+	}
+	if d.Kind == message.Queue && ms.separators.unconverted(consumer) && !slices.ContainsFunc(ms.rules().virtualTopics(), feeds) {
 		return d
 	}
 	return converted
@@ -325,14 +327,14 @@ func (b *sessionBatch) createQueue(t *session.Target) error {
 	b.finally(func() { reg.endCreate(t.From.Name) })
 	by := b.c.creator()
 	by.limited = t.Action == session.Create
-	box, taken, err := ms.admitQueue("subscribe", t.From, by)
+	box, taken, err := ms.registry.admitQueue("subscribe", t.From, by)
 	if box != nil || err != nil {
 		return err
 	}
 	b.finally(func() { reg.resources.release(&taken) })
 	b.batch.CreateQueue(store.KindQueue, t.From.Name, nil)
 	b.then(func(out *store.Outcome) {
-		ms.createdQueue(t.From, out.Queue, taken)
+		ms.registry.createdQueue(t.From, out.Queue, taken)
 		taken = charge{}
 	})
 	return nil
@@ -388,7 +390,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 			err = ms.bin.discardVia(c.reviewed(true), sessionOp, box.volume(), 0, func(toBin bool) error { x.toBin = toBin; return nil })
 		}
 		if err == nil {
-			ended, err = ms.beginQueueDeletion(sessionOp, x)
+			ended, err = ms.registry.beginQueueDeletion(sessionOp, x)
 		}
 		if err != nil {
 			return err

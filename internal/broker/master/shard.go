@@ -282,9 +282,9 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 	}
 	if box.deleted.Load() {
 		if box.lastUse.ended() || box.recreatedBy(m) && from.mayCreate(box.dest) == nil {
-			s.master.resend(box, m)
+			s.master.registry.resend(box, m)
 		} else if !box.isTopicSubscriber() {
-			s.master.notEnqueued(ledger.DestinationDeleted, box.dest, nil, m, from)
+			s.master.accounts.notEnqueued(ledger.DestinationDeleted, box.dest, nil, m, from)
 		}
 		return
 	}

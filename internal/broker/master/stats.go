@@ -497,7 +497,7 @@ func (b *Broker) SampleActivity(fn func(*Activity)) (Activity, bool) {
 		return Activity{}, false
 	}
 	total, a := Activity{Exits: make([]uint64, ledger.ReasonLimit)}, Activity{Exits: make([]uint64, ledger.ReasonLimit)}
-	total.Pending, total.Enqueued, total.Left = ms.totals.Sample(total.Exits)
+	total.Pending, total.Enqueued, total.Left = ms.accounts.totals.Sample(total.Exits)
 	for _, box := range ms.registry.boxes() {
 		a.Pending, a.Enqueued, a.Left = box.ledger.Sample(a.Exits)
 		a.Queue, a.Consumers = box.dest.Name, int(box.stats.consumers.Load())

@@ -32,7 +32,7 @@ func (s *subscription) openDurable(all []message.Destination) error {
 		return err
 	}
 	want, err := c.durableFor(&s.spec, all)
-	if err == nil && c.master.unconverted(want.Topic) {
+	if err == nil && c.master.separators.unconverted(want.Topic) {
 		err = c.mayReadDurable(want) // includes the alias
 	}
 	if err == nil {
@@ -313,12 +313,12 @@ func (ds *durables) created(out store.Outcome, err error, want store.Subscriptio
 	if !ok {
 		return // the store failed
 	}
-	box := ms.addDurable(out.Queue, info.Name, info.Subscription, taken)
+	box := ms.registry.addDurable(out.Queue, info.Name, info.Subscription, taken)
 	box.tail, box.shared.fresh = uint64(info.Last), true
 	if f != nil && out.Code == store.Done {
 		f.start(box)
 	}
-	ms.recordCreator(out.Queue, taken.user)
+	ms.registry.recordCreator(out.Queue, taken.user)
 	taken = charge{}
 }
 
@@ -394,7 +394,7 @@ func (ds *durables) deleted(x *exit, out *store.Outcome, err error) {
 	}
 	x.applied(out)
 	reg.mu.Lock()
-	ms.removeDurable(box)
+	ms.registry.removeDurable(box)
 	reg.mu.Unlock()
 	reg.endBackfill(box)
 	box.end(x.reason)

@@ -388,7 +388,7 @@ func (s *subscription) queue(d message.Destination) (*mailbox, error) {
 	if err := s.conn.mayCreate(d); err != nil { // the queue may have been deleted since Subscribe checked it
 		return nil, err
 	}
-	box, err := s.conn.master.queueFor(s.conn.Ctx, op, d, s.creator())
+	box, err := s.conn.master.registry.queueFor(s.conn.Ctx, op, d, s.creator())
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func (w *slowMonitor) run() {
 		select {
 		case <-w.master.ctx.Done():
 			return
-		case <-w.master.reloaded:
+		case <-w.master.reloader.done:
 		case <-t.C:
 			w.check()
 		}

@@ -154,7 +154,7 @@ func TestWildcardOverManyQueues(t *testing.T) {
 	s := c.subscribe(broker.Spec{Destination: queueNamed("q.>")})
 	current := r.b.current()
 	for range queues {
-		box := current.mailbox(queueNamed("q.x"), 0, nil)
+		box := current.registry.newMailbox(queueNamed("q.x"), 0, nil)
 		if !s.attach(s.newSource(box)) {
 			t.Fatal("not attached")
 		}

@@ -174,7 +174,7 @@ func (a *topicAudit) has(recipient any) bool {
 
 func (t *topic) noSubscription(m *message.Message, from *localConn) {
 	t.ledger.Add(ledger.NoSubscription, 1)
-	t.master.totals.Add(ledger.NoSubscription, 1)
+	t.master.accounts.totals.Add(ledger.NoSubscription, 1)
 	t.master.trace.notEnqueued(ledger.NoSubscription, t.tracePlace(), m, from)
 }
 
@@ -271,7 +271,7 @@ func (reg *registry) topicFor(op string, d message.Destination, by creator) (*to
 		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
 	}
 	if by.user != "" {
-		reg.master.countCreators()
+		reg.master.registry.countCreators()
 	}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -291,10 +291,10 @@ func (reg *registry) topicLocked(op string, d message.Destination, by creator) (
 	if t := reg.topics[d.Name]; t != nil {
 		return t, nil
 	}
-	if err := reg.master.mayAdd(op, d); err != nil && !by.resumes {
+	if err := reg.master.registry.mayAdd(op, d); err != nil && !by.resumes {
 		return nil, err
 	}
-	taken, err := reg.master.chargeDestination(op, d, by)
+	taken, err := reg.master.registry.chargeDestination(op, d, by)
 	if err != nil {
 		return nil, err
 	}

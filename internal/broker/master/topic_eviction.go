@@ -103,7 +103,7 @@ func (reg *registry) evictTopics(keep int, before int64) (removed bool) {
 			subs[l.sub] = struct{}{}
 		}
 		reg.stored.noteEviction(t.topic)
-		reg.master.removeTopicLocked(t.topic)
+		reg.master.registry.removeTopicLocked(t.topic)
 		removed = true
 	}
 	for s := range subs {

@@ -91,7 +91,7 @@ func (ret *retainedStore) init(ms *master) {
 
 // attach creates the mailbox for the store's queue of retained messages.
 func (ret *retainedStore) attach(id store.QueueID) *mailbox {
-	box := ret.master.mailbox(message.Destination{Kind: message.Topic, Name: retainedSubscription.Topic}, id, &retainedSubscription)
+	box := ret.master.registry.newMailbox(message.Destination{Kind: message.Topic, Name: retainedSubscription.Topic}, id, &retainedSubscription)
 	box.name, box.retained = subscriptionName(subscriber{"", retainedStoreName}), ret
 	box.prioritized = false // the latest message must have the highest position
 	ret.box = box
@@ -117,8 +117,8 @@ func (ret *retainedStore) load() {
 	var obsolete []store.Pos
 	for name := range ret.topics {
 		obsolete = ret.dropIfCleared(name, obsolete)
-		if ret.master.unconverted(name) {
-			converted := ret.master.dottedTopics(name)
+		if ret.master.separators.unconverted(name) {
+			converted := ret.master.separators.dottedTopics(name)
 			put(&ret.spellings, converted, append(ret.spellings[converted], name))
 		}
 	}

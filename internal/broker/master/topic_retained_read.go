@@ -28,7 +28,7 @@ func (c *localConn) retainedTopics(d message.Destination) (relaywire.RetainedTop
 	if converted != d { // a message from before the path separator applies unless its converted topic has one
 		older, _ := ret.topicsOf(d.Name)
 		names = append(names, slices.DeleteFunc(older, func(name string) bool {
-			_, replaced := slices.BinarySearch(names, c.master.dottedTopics(name))
+			_, replaced := slices.BinarySearch(names, c.master.separators.dottedTopics(name))
 			return replaced
 		})...)
 		slices.Sort(names)

@@ -90,7 +90,7 @@ func (bs *branches) routeRecovered(op string, s *outgoing) {
 	for _, d := range all {
 		l := leg{to: d, from: ms.publishedIn(d, s.msg).Original}
 		if b.add(ms.ctx, op, l, ms.scheduler.c) != nil {
-			ms.notEnqueued(ledger.DestinationDeleted, l.to, nil, s.msg, from)
+			ms.accounts.notEnqueued(ledger.DestinationDeleted, l.to, nil, s.msg, from)
 		}
 	}
 	s.topics = rt.topics

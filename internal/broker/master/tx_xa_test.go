@@ -387,7 +387,7 @@ func TestRecoveredBranchIsCounted(t *testing.T) {
 	r.failover()
 	b := r.connect("")
 	box := func(d message.Destination) *mailbox {
-		box, err := b.local().master.queue(t.Context(), "test", d)
+		box, err := b.local().master.registry.queue(t.Context(), "test", d)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -385,7 +385,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	case broker.EndsConnection(err):
 		return willEnded
 	}
-	ms.notEnqueued(ledger.Refused, m.Destination, ms.ledgerOf(m.Destination), m, w.from)
+	ms.accounts.notEnqueued(ledger.Refused, m.Destination, ms.registry.ledgerOf(m.Destination), m, w.from)
 	ms.cfg.Logger.Warn("Cannot publish a will", "client", broker.Clip(w.client), "destination", broker.Clip(m.Destination.String()), "error", err)
 	return willEnded
 }
