@@ -6,7 +6,7 @@ type Outcome struct {
 	Cause  string // recorded in the dead letter for Rejected and Poisoned, and in the trace for Skipped
 
 	// Skipped says, with Consumed, that no application saw the messages because the subscription
-	// does not apply to them. They are counted as ReasonSkipped.
+	// does not apply to them. They are counted as ledger.Skipped.
 	Skipped bool
 
 	// Note is stored for the connection's client id, in the log entry that removes the messages. It requires

@@ -45,7 +45,7 @@ type Subscription interface {
 	// Decline settles a delivery that is too large for its client. The message returns to its queue or
 	// durable subscription without being marked as redelivered, and other consumers can take it. This
 	// consumer is not offered the message again. A non-durable topic subscription has no other
-	// consumer, so its copy is dropped and counted as ReasonSkipped with the given cause. A bridge's
+	// consumer, so its copy is dropped and counted as ledger.Skipped with the given cause. A bridge's
 	// subscription dead-letters a message that has a list of topics.
 	//
 	// Decline counts as a call of Settle. The Outlet must still call Written.

@@ -86,7 +86,7 @@ func (b *mailbox) matchedTopics() string { return cmp.Or(b.aliased, b.durable.To
 // storedSpelling returns the destination of spec, in the stored spelling if spec reopens a durable subscription
 // with an alias. Another spelling would replace that subscription.
 func (c *localConn) storedSpelling(spec *broker.Spec) message.Destination {
-	if c.master.cfg.Virtual.PathSeparators == "" || !spec.IsDurable() {
+	if c.master.separators == "" || !spec.IsDurable() {
 		return spec.Destination
 	}
 	all, _ := spec.Destination.Split() // Subscribe reports the errors

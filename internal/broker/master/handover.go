@@ -40,7 +40,7 @@ type HandoverReport struct {
 	Bytes         int64 // their size
 	Temporary     int   // temporary destinations that were passed on
 	Subscriptions int   // non-durable topic subscriptions that were passed on
-	Discarded     int64 // messages that were not passed on; see ReasonNotHandedOver
+	Discarded     int64 // messages that were not passed on; see ledger.NotHandedOver
 	Excess        int64 // those of them that exceeded the limit, were held by a prepared XA branch, end with a relayed connection, or could not be read or written
 
 	// Unacknowledged names the consumers that were disconnected with unacknowledged messages, and whose

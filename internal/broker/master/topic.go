@@ -181,7 +181,7 @@ func (t *topic) noSubscription(m *message.Message, from *localConn) {
 // publish passes a message to the non-durable subscriptions, and reports whether there are any. The
 // last shard that receives the message releases the in-flight bytes. enqueued means that a queue or
 // a durable subscription has the message. Otherwise a message that no subscription selects is
-// counted as ReasonNoSubscription.
+// counted as ledger.NoSubscription.
 func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueued bool, audit *topicAudit) bool {
 	t.stats.accept(m, false)
 	t.advise(m, from)
