@@ -64,7 +64,7 @@ func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
 
 func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, master.Config{})

@@ -240,7 +240,7 @@ func TestRefusedDeadLetterIsReportedOnce(t *testing.T) {
 // The spill returns expired messages with their bodies, so they must leave it no faster than they are logged.
 func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	const n, size = 60, 1 << 20
 	for _, finder := range []string{"expiry scan", "consumer"} {
@@ -276,7 +276,7 @@ func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
 // A delivered message has no body in memory, so its dead letter must read the body again.
 func TestReturnedDeadLettersAreReadNoFasterThanTheyAreLogged(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	const n, size = 24, 1 << 20
 	for _, name := range []string{"persistent", "failed reads", "non-persistent", "deleted queue"} {

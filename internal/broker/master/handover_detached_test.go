@@ -147,7 +147,7 @@ func TestDetachedClientKeepsALargeBacklog(t *testing.T) {
 // Flow control admits one send, whose copies then exceed tempUsage.
 func TestDetachedClientIsDeletedAtAnOverrun(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4000, func(c *Config) {

@@ -568,7 +568,7 @@ func TestRepeatingJobForATopicLeavesSpaceForQueues(t *testing.T) {
 
 func TestJobsUseTheReserveEachTimeADiskIsFull(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64

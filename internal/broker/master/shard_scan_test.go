@@ -423,7 +423,7 @@ func (q *deepQueue) receive(t *testing.T, c *client, count int, each func(*broke
 // keeps the time limit of a scan from changing the reads.
 func TestSelectorsShareOneScan(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		const depth, consumers = 20000, 10

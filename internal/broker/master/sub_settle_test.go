@@ -643,7 +643,7 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 	} {
 		simulate(t, name, func(t *testing.T) {
 			if name != "acknowledgement" && !seed.Long() {
-				t.Skip("make test-store runs this large test")
+				t.Skip("make suite NAME=store runs this large test")
 			}
 			r := newRig(t, nil)
 			deep, light := queueNamed("deep"), queueNamed("light")
@@ -687,7 +687,7 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 // A consumer fails on one message again and again while the log stands still.
 func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	simulate(t, "failed", func(t *testing.T) {
 		r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
@@ -713,7 +713,7 @@ func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
 // The acknowledgements of non-persistent messages wait behind a logged request of their connection.
 func TestAcknowledgementsBehindTheLogAreBounded(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	simulate(t, "topic", func(t *testing.T) {
 		const total = maxUnlogged + 1000

@@ -519,7 +519,7 @@ func TestUnreadableNotesStopOnlyTheQueuesThatNeedThem(t *testing.T) {
 // A master can fail before it has removed the empty messages of several large transactions.
 func TestMoreClearedTopicsThanABatchHolds(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
