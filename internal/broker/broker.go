@@ -16,6 +16,9 @@ type Broker interface {
 	// Leased reports whether this node may deliver and confirm at this moment. An Outlet checks it
 	// again just before it writes to the socket [M8].
 	Leased() bool
+
+	// PathSeparators returns the characters that become dots in destination names. No reload changes them.
+	PathSeparators() string
 }
 
 // ConnInfo describes a connecting client.

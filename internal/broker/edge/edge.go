@@ -58,6 +58,9 @@ func New(host *broker.Host, node string) *Edge {
 // Leased reports whether the edge may write to clients at this moment [M8].
 func (e *Edge) Leased() bool { return time.Since(e.born) < time.Duration(e.leaseEnd.Load()) }
 
+// PathSeparators implements broker.Broker.
+func (e *Edge) PathSeparators() string { return e.host.PathSeparators }
+
 // Attach serves one relay stream until the stream or ctx ends, and closes the stream. It first
 // resumes the edge's connections, and calls attached when the master has admitted them. Between two
 // calls, the edge holds the requests of its clients. Only one call may run at a time.

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/security/access"
 )
 
-// PathSeparators returns Virtual.PathSeparators, which no reload changes.
+// PathSeparators implements broker.Broker.
 func (b *Broker) PathSeparators() string { return b.cfg.Virtual.PathSeparators }
 
 // dottedMessage returns m with a converted destination. m itself does not change.

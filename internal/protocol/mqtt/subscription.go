@@ -172,7 +172,7 @@ func (c *connection) subscription(filter string) *subscription {
 
 // convertedTopic returns the topic in the broker's name for the queue of s, or "" if the path separator does not apply.
 func (c *connection) convertedTopic(s *subscription) string {
-	if s.from.Kind != message.Queue || c.separators() == "" {
+	if s.from.Kind != message.Queue || c.broker.PathSeparators() == "" {
 		return ""
 	}
 	prefix := session.QueuePrefix(c.clientID) + qosNames[s.qos]

@@ -43,16 +43,9 @@ func (c *connection) reserved(topic string) bool {
 	return strings.HasPrefix(topic, dollar) || strings.HasPrefix(c.strategy.name(d), dollar)
 }
 
-func (c *connection) separators() string {
-	if b, ok := c.broker.(interface{ PathSeparators() string }); ok {
-		return b.PathSeparators()
-	}
-	return ""
-}
-
 // dotted returns a name of the broker as the broker's path separator converts it.
 func (c *connection) dotted(name string) string {
-	separators := c.separators()
+	separators := c.broker.PathSeparators()
 	if !strings.ContainsAny(name, separators) {
 		return name
 	}

@@ -208,7 +208,7 @@ func (c *connection) sourceOf(p *outbound) message.Destination {
 			from = original
 		}
 	}
-	if p.sub.from.Kind == message.Queue && !strings.ContainsAny(p.sub.filter, "+#") && c.separators() == "" { // also after a move, or a change of the rules
+	if p.sub.from.Kind == message.Queue && !strings.ContainsAny(p.sub.filter, "+#") && c.broker.PathSeparators() == "" { // also after a move, or a change of the rules
 		return p.sub.from
 	}
 	return from
