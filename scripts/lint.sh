@@ -8,13 +8,18 @@ cd "$(dirname "$0")/.."
 
 # The files of this commit predate the linters and are exempt, also after a rename.
 exempt=5d22405
+# Git cannot follow a file that has both moved and changed much, so renames are also looked up at this commit.
+waypoint=de15b04e
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
 new_files() {
-	commit=$(./scripts/commit.sh $exempt)
-	git -c core.quotePath=false diff --name-only --find-renames -l0 --diff-filter=A "$commit"
+	first=$(./scripts/commit.sh $exempt)
+	second=$(./scripts/commit.sh $waypoint)
+	git -c core.quotePath=false diff --name-only --find-renames -l0 --diff-filter=A "$first" "$second" | tee "$tmp/added"
+	git -c core.quotePath=false diff --name-status --find-renames -l0 --diff-filter=AR "$second" |
+		awk -F '\t' 'NR == FNR { added[$0]; next } $1 == "A" || $2 in added { print $NF }' "$tmp/added" -
 	git -c core.quotePath=false ls-files --others --exclude-standard
 }
 
