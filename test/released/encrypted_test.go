@@ -17,6 +17,7 @@ const identityFile = "identity.txt"
 // recordEncryptedBackup makes an encrypted backup with one queue in its checkpoint and one in its
 // archived log. The recording has no store.
 func recordEncryptedBackup(t *testing.T, release, binary, dir string) {
+	//lint:ignore SA1019 such keys must keep working
 	identity, recipient := must(age.GenerateX25519Identity())(t), filepath.Join(t.TempDir(), "recipient.txt")
 	ok(t, os.MkdirAll(dir, 0o755))
 	ok(t, os.WriteFile(filepath.Join(dir, identityFile), []byte(identity.String()+"\n"), 0o600))

@@ -57,7 +57,7 @@ func show(v any) string {
 	case amqpwire.Map:
 		return "{" + join(v, func(p amqpwire.Pair) string { return fmt.Sprint(p.Key) + ": " + show(p.Value) }) + "}"
 	}
-	return strings.ReplaceAll(fmt.Sprintf("%T %v", v, v), "wire.", "")
+	return strings.NewReplacer("openwire.", "", "amqp.", "").Replace(fmt.Sprintf("%T %v", v, v))
 }
 
 func join[T any](all []T, show func(T) string) string {

@@ -61,12 +61,6 @@ func TestPatternPrefix(t *testing.T) {
 	}
 }
 
-func changedPolicy(change func(p *policy.Policy)) policy.Policy {
-	p := policy.Default()
-	change(&p)
-	return p
-}
-
 func TestListHasOnlyTheStampsOfAllParts(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies.Entries = []policy.Entry{{Pattern: "a.>", Policy: policy.Default(), Interceptor: policy.Interceptor{Stamps: []policy.Stamp{{On: true, ZeroTTL: time.Hour}}}}}

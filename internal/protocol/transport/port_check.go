@@ -56,7 +56,9 @@ func Holder(port string) Process {
 	if err != nil {
 		return Process{}
 	}
+	//lint:ignore SA1019 netlink is faster, but this runs once, after a port was found in use
 	v4, _ := proc.NetTCP() // a table is missing if its protocol is turned off
+	//lint:ignore SA1019 as above
 	v6, _ := proc.NetTCP6()
 	for _, s := range slices.Concat(v4, v6) {
 		if s.LocalPort == n && s.St == tcpListenState {

@@ -88,7 +88,7 @@ func TestRequests(t *testing.T) {
 		{"no flag after an unread delivery", "", optionalB, func(s *scene) { s.Unread(s.deliver(a, false)); s.consume(a) }},
 		{"no flag in another queue", "", optionalB, func(s *scene) { s.Received(Delivery{Key: a, Target: &s.target, Queue: "before"}); s.consume(a) }},
 		{"first delivery in the instant of the second", "", optionalB, func(s *scene) { s.deliver(a, true); s.consume(a) }},
-		{"first delivery after the second", "redelivered flag", optionalB, func(s *scene) { s.deliver(a, true); time.Sleep(1); s.consume(a) }},
+		{"first delivery after the second", "redelivered flag", optionalB, func(s *scene) { s.deliver(a, true); time.Sleep(time.Nanosecond); s.consume(a) }},
 		{"order", "order: p:1", setup{}, func(s *scene) { s.consume(b, a) }},
 		{"overtaken by a non-persistent message", "order: p:1", volatileB, func(s *scene) { s.consume(b, a) }},
 		{"overtaken by a persistent message", "", setup{a: volatileB.b}, func(s *scene) { s.consume(b, a) }},

@@ -9,11 +9,10 @@ import time
 from collections.abc import Callable
 
 import paho.mqtt.client as mqtt
+import stomp
 from proton import Connection, Delivery, Event, Message
 from proton.handlers import MessagingHandler
 from proton.reactor import Backoff, Container, DurableSubscription
-
-import stomp
 
 Nodes = list[tuple[str, int]]
 PACE = int(os.environ.get("PACE_MS", "100")) / 1000
