@@ -277,7 +277,7 @@ func TestRetryRoutesWhatNoQueueHasHeld(t *testing.T) {
 			allowed := false
 			r := newRig(t, func(c *Config) {
 				c.OperatorMaySend = func(string) bool { return allowed }
-				c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("both"), ForwardOnly: true, Forward: []policy.Forward{{queueNamed("a"), ""}, {queueNamed("b"), ""}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("both"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
 			})
 			if _, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed(to), "1").With(propDelay, int64(1000))); err != nil {
 				t.Fatal(err)
@@ -297,8 +297,8 @@ func TestRetryAppliesTheRulesOnce(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.OperatorMaySend = func(string) bool { return false }
 				c.Virtual.Composites = []policy.Composite{
-					{Destination: topicNamed("t"), Forward: []policy.Forward{{queueNamed("a"), ""}}},
-					{Destination: queueNamed("a"), Forward: []policy.Forward{{queueNamed("b"), ""}}},
+					{Destination: topicNamed("t"), Forward: []policy.Forward{{Destination: queueNamed("a")}}},
+					{Destination: queueNamed("a"), Forward: []policy.Forward{{Destination: queueNamed("b")}}},
 				}
 			})
 			if _, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(to, "1").With(propDelay, int64(1000))); err != nil {

@@ -102,7 +102,7 @@ func TestSecondFailureKeepsOrigin(t *testing.T) {
 func TestMovedCopyReturnsToItsQueue(t *testing.T) {
 	simulate(t, "composite", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{queueNamed("billing"), ""}, {queueNamed("shipping"), ""}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("billing")}, {Destination: queueNamed("shipping")}}}}
 		})
 		r.connect("").sends(queueNamed("old"), 1, 1)
 		r.makeDeadLetters(broker.Spec{Destination: queueNamed("old")}, "a", 1)

@@ -186,7 +186,7 @@ func TestMessageOfTwoTopicsIsKeptByEither(t *testing.T) {
 					{Kind: message.Topic, Pattern: "a.>", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard })},
 					{Kind: message.Topic, Pattern: "a.orders", Policy: policy.Default()},
 				}
-				c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []policy.Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
+				c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("a.cpu")}, {Destination: topicNamed("a.orders")}}}}
 			})
 			spec := broker.Spec{Destination: topicNamed("a.>"), DurableName: "s"}
 			a := r.connect("a")
@@ -211,7 +211,7 @@ func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 		}
 		r := newRig(t, func(c *Config) {
 			c.Policies = ps
-			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{topicNamed("a.orders"), ""}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("a.orders")}}}}
 		})
 		spec := broker.Spec{Destination: topicNamed("a.>"), DurableName: "s"}
 		a := r.connect("a")
@@ -239,7 +239,7 @@ func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 func TestRetriedMessageOfTwoTopicsIsKept(t *testing.T) {
 	for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders", "a.in"} {
 		simulate(t, to, func(t *testing.T) {
-			rules := []policy.Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []policy.Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
+			rules := []policy.Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed("a.cpu")}, {Destination: topicNamed("a.orders")}}}}
 			r, _, spec := failInWildcardSubscription(t, policyWith(func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard }), rules, to)
 			r.makeDeadLetters(spec, "a", 1)
 			r.retry(dlq, 1)

@@ -239,7 +239,7 @@ func TestAdvisoryCountsWhatItKeeps(t *testing.T) {
 
 // withFilter forwards the selected messages of t.in to the queue t.out.
 func withFilter(c *Config, selector string) {
-	c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.in"), ForwardOnly: true, Forward: []policy.Forward{{queueNamed("t.all"), ""}, {queueNamed("t.out"), selector}}}}
+	c.Virtual.Composites = []policy.Composite{{Destination: queueNamed("t.in"), ForwardOnly: true, Forward: []policy.Forward{{Destination: queueNamed("t.all")}, {Destination: queueNamed("t.out"), Selector: selector}}}}
 }
 
 func TestFilterOfMissingTargetSeesForcedPersistence(t *testing.T) {
@@ -308,7 +308,7 @@ func TestDeadLettersCreateOnlySelectedTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Virtual.Composites = []policy.Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []policy.Forward{
-				{queueNamed("all"), ""}, {queueNamed("two"), "n = '2'"}, {queueNamed("four"), "n = '4'"}, {queueNamed("none"), "n = '9'"},
+				{Destination: queueNamed("all")}, {Destination: queueNamed("two"), Selector: "n = '2'"}, {Destination: queueNamed("four"), Selector: "n = '4'"}, {Destination: queueNamed("none"), Selector: "n = '9'"},
 			}}}
 		})
 		a, bodies := r.connect(""), []string{"1", "2", "3", "4", "5"}

@@ -24,9 +24,9 @@ func TestRoutesModel(t *testing.T) {
 	}
 	m.r = newRig(t, func(c *Config) {
 		c.Virtual.Composites = []policy.Composite{
-			{Destination: queueNamed("both"), Forward: []policy.Forward{{queueNamed("a"), ""}, {topicNamed("t.1"), ""}}, ForwardOnly: true},
-			{Destination: queueNamed("odd"), Forward: []policy.Forward{{queueNamed("b"), "odd"}}, ForwardOnly: true, Unmatched: true},
-			{Destination: topicNamed("t.2"), Forward: []policy.Forward{{queueNamed("a"), "odd"}}},
+			{Destination: queueNamed("both"), Forward: []policy.Forward{{Destination: queueNamed("a")}, {Destination: topicNamed("t.1")}}, ForwardOnly: true},
+			{Destination: queueNamed("odd"), Forward: []policy.Forward{{Destination: queueNamed("b"), Selector: "odd"}}, ForwardOnly: true, Unmatched: true},
+			{Destination: topicNamed("t.2"), Forward: []policy.Forward{{Destination: queueNamed("a"), Selector: "odd"}}},
 		}
 	})
 	m.begin()

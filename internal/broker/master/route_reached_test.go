@@ -14,7 +14,7 @@ import (
 )
 
 func forwardingTopic(from, to string) policy.Virtual {
-	return policy.Virtual{Composites: []policy.Composite{{Destination: topicNamed(from), ForwardOnly: true, Forward: []policy.Forward{{topicNamed(to), ""}}}}}
+	return policy.Virtual{Composites: []policy.Composite{{Destination: topicNamed(from), ForwardOnly: true, Forward: []policy.Forward{{Destination: topicNamed(to)}}}}}
 }
 
 // expectAt checks the next delivery, which must have no visible record.

@@ -141,7 +141,7 @@ func (s *routeScenario) composite(plain []string) {
 			c.Unmatched = true
 		default:
 			name, sel, _ := strings.Cut(strings.TrimSuffix(w, "]"), "[")
-			c.Forward = append(c.Forward, policy.Forward{s.dest(name), strings.ReplaceAll(sel, "_", " ")})
+			c.Forward = append(c.Forward, policy.Forward{Destination: s.dest(name), Selector: strings.ReplaceAll(sel, "_", " ")})
 		}
 	}
 	s.virtual.Composites = append(s.virtual.Composites, c)

@@ -187,7 +187,7 @@ func (rs *ruleSet) forwardsOf(d message.Destination) (all []policy.Forward) {
 	for _, c := range rs.Virtual.Composites {
 		if c.Covers(d) {
 			for _, f := range c.Forward {
-				all = append(all, policy.Forward{rs.master.dotted(f.Destination), f.Selector})
+				all = append(all, policy.Forward{Destination: rs.master.dotted(f.Destination), Selector: f.Selector})
 			}
 		}
 	}

@@ -34,7 +34,7 @@ func (c *localConn) retainedTopics(d message.Destination) (relaywire.RetainedTop
 		slices.Sort(names)
 		names = slices.Compact(names)
 	}
-	return relaywire.RetainedTopics{names, last}, nil
+	return relaywire.RetainedTopics{Names: names, Last: last}, nil
 }
 
 func (c *localConn) Retained(d message.Destination) iter.Seq2[broker.Retained, error] {
@@ -72,7 +72,7 @@ func (c *localConn) readRetained(name string, last store.Pos, maxBody int) (brok
 		m = withoutRecordedTopics(m)
 		m.Destination = topic
 	}
-	return broker.Retained{m, last.Less(at)}, err
+	return broker.Retained{Message: m, Recent: last.Less(at)}, err
 }
 
 // topicsOf returns the sorted topics that a pattern reaches and that have a retained message, and the

@@ -213,7 +213,7 @@ func TestQueueInListRetainsNothing(t *testing.T) {
 func TestForwardedMessageIsNotRetainedByItsCompositeTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), Unmatched: true, Forward: []policy.Forward{{topicNamed("vault"), "secret"}}}}
+			c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), Unmatched: true, Forward: []policy.Forward{{Destination: topicNamed("vault"), Selector: "secret"}}}}
 		})
 		a := r.connect("")
 		a.sendRetained("in", "public", 0)
@@ -241,7 +241,7 @@ func TestScheduledMessageIsRetainedWhenDue(t *testing.T) {
 
 func withRetainingComposite(c *Config) {
 	c.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), ForwardOnly: true,
-		Forward: []policy.Forward{{topicNamed("out"), ""}, {topicNamed("vault"), "secret"}, {queueNamed("q"), ""}}}}
+		Forward: []policy.Forward{{Destination: topicNamed("out")}, {Destination: topicNamed("vault"), Selector: "secret"}, {Destination: queueNamed("q")}}}}
 }
 
 // As in ActiveMQ, a message is retained by the topics that it reaches. Later rules do not change that.
@@ -315,7 +315,7 @@ func TestRecordedTopicsAreInternal(t *testing.T) {
 
 func withRetainingQueue(c *Config) {
 	c.Virtual.Composites = append(c.Virtual.Composites, policy.Composite{Destination: queueNamed("in.topic"), ForwardOnly: true,
-		Forward: []policy.Forward{{topicNamed("out"), "private IS NULL"}, {queueNamed("q"), ""}}})
+		Forward: []policy.Forward{{Destination: topicNamed("out"), Selector: "private IS NULL"}, {Destination: queueNamed("q")}}})
 }
 
 // As in ActiveMQ, the topics that a queue forwards to retain the message.

@@ -151,7 +151,7 @@ func TestTraceContext(t *testing.T) {
 	a.send(inTrace(persistent(q, "1"), 1), nil)
 	a.send(persistent(q, "2").With("traceparent", "invalid "+testTraceID), nil)
 	a.send(inTrace(persistent(q, "3"), 3), nil)
-	first, third := trace.Context{"ID:1", testTraceID, traceparent(1), "a=1"}, trace.Context{"ID:3", testTraceID, traceparent(3), "a=1"}
+	first, third := trace.Context{MessageID: "ID:1", TraceID: testTraceID, Parent: traceparent(1), State: "a=1"}, trace.Context{MessageID: "ID:3", TraceID: testTraceID, Parent: traceparent(3), State: "a=1"}
 	a.subscribe(broker.Spec{Destination: q})
 	got := a.expect("1", "2", "3")
 	ack(t, got[0], false)
@@ -200,5 +200,5 @@ func TestTraceContextsAreBounded(t *testing.T) {
 		a.send(inTrace(persistent(topicNamed("t"), strconv.Itoa(n)), n).With("tracestate", state), nil)
 	}
 	r.wantContexts("ID:1")
-	r.wantContexts("ID:3000", trace.Context{"ID:3000", testTraceID, traceparent(messages), state[:39*len("vendor=value,")-1]})
+	r.wantContexts("ID:3000", trace.Context{MessageID: "ID:3000", TraceID: testTraceID, Parent: traceparent(messages), State: state[:39*len("vendor=value,")-1]})
 }

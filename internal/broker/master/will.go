@@ -466,7 +466,7 @@ func (ws *wills) takeOver(all []*handover.Will) {
 	localTime := func(t int64) time.Time { return now.Add(time.Duration(max(t-wallNow, 0)) * time.Millisecond) }
 	for _, c := range all {
 		record := cmp.Or(c.UserRecord, byClaim) // a stored handover can lack the claim
-		w := ws.add(c.Client, nil, ws.master.deferred.principalFor(record), broker.Will{c.Message, c.Delay})
+		w := ws.add(c.Client, nil, ws.master.deferred.principalFor(record), broker.Will{Message: c.Message, Delay: c.Delay})
 		w.record, w.due, w.graceEnd = record, localTime(c.Due), localTime(c.GraceEnd)
 		if c.GraceEnd != 0 {
 			w.graceEnd = now.Add(max(w.graceEnd.Sub(now), 2*relaywire.GateTimeout)) // the edges must have time to resume
