@@ -64,7 +64,10 @@ func (rs *ruleSet) stamp(m *message.Message, from *localConn) *message.Message {
 		c.Persistent = false
 	}
 	apply := func(s policy.Stamp) {
-		if s.On && corrects && (s.Network || local(m, nil)) {
+		if !s.On || !corrects {
+			return
+		}
+		if s.Network || local(m, nil) {
 			stampTimes(&s, &c, ms.now())
 		}
 	}

@@ -108,7 +108,8 @@ func (m *Machine) LastVolatile() uint64 { return m.sub }
 
 // VolatileWaits reports whether a volatile message with a Sub up to last may still wait for a consumer.
 func (m *Machine) VolatileWaits(last uint64) bool {
-	return !m.source[Spilled].complete || slices.ContainsFunc(m.window.live(), func(e *Entry) bool { return e.Volatile && e.Sub <= last && e.state.waiting() })
+	waits := func(e *Entry) bool { return e.Volatile && e.Sub <= last && e.state.waiting() }
+	return !m.source[Spilled].complete || slices.ContainsFunc(m.window.live(), waits)
 }
 
 // A GroupStatus describes one message group.
