@@ -174,6 +174,7 @@ func TestCharacterSets(t *testing.T) {
 		"GB2312":        head + `GB2312"?><broker brokerName="` + "\xa8\xb9\"/>",
 		"mark wins":     "\xef\xbb\xbf" + head + `ISO-8859-1"?><broker brokerName="ü"/>`,
 		"in a comment":  "<!-- M\xfcller -->" + `<broker brokerName="ü"/>`,
+		"US-ASCII":      head + `US-ASCII"?><!-- Müller --><broker brokerName="&#252;"/>`,
 		"GBK":           head + `GBK"?><broker brokerName="` + "\xa8\xb9\"/>",
 	} {
 		if cfg, report := reportOf(t, doc); cfg == nil || cfg.BrokerName != "ü" {
@@ -189,6 +190,8 @@ func TestWrongCharacterSetIsRefused(t *testing.T) {
 		head + "Shift_JIS\"?>\n<broker brokerName=\"\x81 \"/>": "line 2: a character is not valid",
 		"<\x00a\x00/\x00>\x00":                                 "line 1: a character is not valid",
 		head + `utf-16"?><broker/>`:                            `line 1: the file is not in its declared character set "utf-16"`,
+		head + "US-ASCII\"?>\n<broker brokerName=\"ü\"/>":      "line 2: a character is not valid",
+		head + "ascii\"?>\n<broker brokerName=\"\xfc\"/>":      "line 2: a character is not valid",
 		head + `IBM850"?><broker/>`:                            `line 1: unknown character set "IBM850"`,
 	} {
 		if _, err := parseTree([]byte(doc)); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "as UTF-8") {

@@ -5,9 +5,12 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -26,11 +29,24 @@ func declaredCharset(data []byte) string {
 	return string(m[1])
 }
 
+// charsetNamed returns a character set by its name on the Web. There, ASCII means windows-1252, which would
+// turn the invalid characters of a file into other characters.
+func charsetNamed(name string) (encoding.Encoding, error) {
+	if namesASCII(name) {
+		return ianaindex.IANA.Encoding("US-ASCII")
+	}
+	return htmlindex.Get(name)
+}
+
+func namesASCII(name string) bool {
+	return strings.EqualFold(name, "US-ASCII") || strings.EqualFold(name, "ASCII")
+}
+
 // xmlText converts an XML file to UTF-8 with \n line endings. The file is in the encoding of its
 // byte order mark or its declaration, and in UTF-8 if it has neither [XML 1.0 §4.3.3].
 func xmlText(data []byte) ([]byte, error) {
 	declared := declaredCharset(data)
-	charset, err := htmlindex.Get(cmp.Or(declared, "UTF-8"))
+	charset, err := charsetNamed(cmp.Or(declared, "UTF-8"))
 	if err != nil {
 		return nil, fmt.Errorf(`line 1: unknown character set %q: %w, and write encoding="UTF-8"`, declared, java.ErrEncoding)
 	}
@@ -60,7 +76,7 @@ func lineBreaks(text []byte) []byte {
 func misdeclaredCharset(data []byte) string {
 	declared := declaredCharset(data)
 	charset, err := htmlindex.Get(declared)
-	if err != nil || charset == unicode.UTF8 {
+	if err != nil || charset == unicode.UTF8 || namesASCII(declared) {
 		return ""
 	}
 	if ascii := utf8.RuneCount(data) == len(data); ascii || !utf8.Valid(data) {
