@@ -392,7 +392,7 @@ func (s *subscription) matchingSubjects() (of subjects) {
 	return of
 }
 
-// advisorySubjects are the name elements that follow advisoryPrefix in advisory topics.
+// advisorySubjects are the name elements that follow broker.AdvisoryPrefix in advisory topics.
 var advisorySubjects = [...]string{
 	"Queue", "Topic", "TempQueue", "TempTopic", "Connection", "Consumer", "Producer", "Expired", "NoConsumer", "MessageDLQd",
 	"MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed", "SlowConsumer", "FastProducer", "FULL", virtualSubject,
