@@ -44,6 +44,7 @@ func (l *loader) noteConfDirectory() {
 	}
 	l.markRead(l.src.File)
 	l.markRead(l.target.access.files...)
+	l.markRead(l.target.access.missing...) // such a file may exist, but be refused
 	for _, n := range l.target.cfg.Networks {
 		l.markRead(n.Stores.KeyStore.Path, n.Stores.TrustStore.Path)
 	}

@@ -35,7 +35,7 @@ func describe(k, v []byte) string {
 		if err != nil {
 			return bad(err)
 		}
-		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, term record %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, format version %d, %d branches completed",
+		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, term record %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, format level %d, %d branches completed",
 			m.applied, m.term, len(m.membership), m.leaderTerm, m.lastQueue, m.limit, m.jobs.jobs, m.jobs.lastJob, m.jobs.jobBytes, m.ids.first, m.ids.next, m.ids.limit, m.level, m.branchOutcomes)
 	case k[0] == keyAhead:
 		q, err := decodeAhead(v)

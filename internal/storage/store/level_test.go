@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestLevel checks that a batch of a later version is rejected until the format version has been
-// raised, and that the format version survives a restart.
+// TestLevel checks that a batch of a later version is rejected until the format level has been
+// raised, and that the format level survives a restart.
 func TestLevel(t *testing.T) {
 	fs := vfs.NewMem()
 	log := &memLog{t: t}

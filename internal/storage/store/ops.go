@@ -41,7 +41,7 @@ const (
 	opTargets opType = 36 // targets, which precede those of the next operation; only staged, and without an outcome
 
 	// The following values are reserved. They all belong to version 3, so that a cluster raises its
-	// format version only once:
+	// format level only once:
 	//
 	//	24–27 distributed transactions
 	//	28–29 evictions by policy and by expiry of a subscription
@@ -101,7 +101,7 @@ const (
 	// MaxHeader is the longest header of a message in bytes.
 	MaxHeader = 256 << 10
 	// MaxTargets is the number of queues that fit into one operation. A batch with a message for more
-	// queues is staged, and needs format version 7.
+	// queues is staged, and needs format level 7.
 	MaxTargets = 16 << 10
 	// MaxName is the longest name of a queue, client, subscription, topic or
 	// producer, and the longest selector, in bytes.

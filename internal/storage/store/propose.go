@@ -70,7 +70,7 @@ func (s *Store) check(b *Batch) error {
 		return b.err
 	}
 	if level := s.Level(); uint64(b.version) > level && !b.raisesLevel {
-		return fmt.Errorf("%w: the operation needs format version %d, the cluster uses %d", ErrLevel, b.version, level)
+		return fmt.Errorf("%w: the operation needs format level %d, the cluster uses %d", ErrLevel, b.version, level)
 	}
 	if int64(b.bytes) > s.o.MaxTransaction {
 		return fmt.Errorf("%w: transaction is %d bytes, the limit is %d", ErrTooLarge, b.bytes, s.o.MaxTransaction)

@@ -95,7 +95,7 @@ type jobCounters struct {
 }
 
 // append encodes the record. Version 2 adds the counters of jobs and message IDs, and is written
-// once they differ from their defaults. Version 3 adds the format version and the number of
+// once they differ from their defaults. Version 3 adds the format level and the number of
 // completed branches, and is written once either is nonzero. Version 4 has the same fields. It is
 // written while log segments are retained, so that a reader without them rejects the index. Version 5 does
 // the same while the index has holes.

@@ -97,7 +97,7 @@ type state struct {
 	uploads      map[opaqueID]uploadState
 	jobCounters
 	sentIDs sentIDs
-	level   uint64 // format version set by Level operations, or 0
+	level   uint64 // format level set by Level operations, or 0
 
 	branches       map[Xid]*stage // the staged transactions that are prepared
 	preparedOps    int            // total number of their operations

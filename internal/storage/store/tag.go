@@ -4,7 +4,7 @@ package store
 // committed. The store does not interpret or keep tags.
 //
 // A tag is encoded as the removal of a message from a queue ID that is never assigned. Every
-// release therefore applies it, and it needs no format version.
+// release therefore applies it, and it needs no format level.
 type Tag struct {
 	Owner  uint64 // at most MaxTagOwner
 	Number uint64

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// openAtLatestLevel opens a store whose format version supports XA branches.
+// openAtLatestLevel opens a store whose format level supports XA branches.
 func openAtLatestLevel(t *testing.T, o Options) (*Store, *memLog) {
 	t.Helper()
 	log := &memLog{t: t}
