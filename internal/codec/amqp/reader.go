@@ -40,6 +40,9 @@ func (r *Reader) Protocol() (string, error) {
 	return string(r.buf[r.pos-8 : r.pos]), nil
 }
 
+// Buffered returns the number of bytes that have been received but not yet returned as frames.
+func (r *Reader) Buffered() int { return r.end - r.pos }
+
 // Read returns the next frame. The caller owns the frame, except for its payload.
 //
 // Read returns io.EOF if the stream ends between frames, and io.ErrUnexpectedEOF if it ends within

@@ -38,6 +38,9 @@ func NewReader(src io.Reader, limit int) *Reader {
 	return &Reader{src: src, limit: limit, version: V311, small: b, buf: b}
 }
 
+// Buffered returns the number of bytes that were read from the source but not yet decoded.
+func (r *Reader) Buffered() int { return r.to - r.from }
+
 // SetLimit sets the maximum size of subsequent packets.
 func (r *Reader) SetLimit(n int) { r.limit = min(n, maxRemainingLength) }
 
