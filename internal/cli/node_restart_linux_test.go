@@ -96,6 +96,9 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 			}
 			if name[0] != '-' {
 				t.Setenv(name, value)
+				if value == "" {
+					os.Unsetenv(name) // an empty token is refused for another reason
+				}
 			} else if value != "" {
 				args = append(args, setting)
 			}

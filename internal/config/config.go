@@ -138,6 +138,10 @@ type Connector struct {
 
 	Proxies []netip.Prefix // load balancers that send a PROXY header
 
+	Allow        []netip.Prefix // the clients that may connect; empty: all
+	Deny         []netip.Prefix // the clients that are refused, even if Allow has them
+	listsEnabled bool
+
 	Speaks   []string // the accepted protocols: stomp, tcp, amqp, mqtt or ws
 	Off      []string // the protocols that a ws:// connector refuses, because a flag or a variable turns them off
 	Optional bool     // a default connector: if its port is in use, the node runs without it

@@ -84,15 +84,20 @@ func (l *loader) connector(e *element, path string) {
 		l.checkDoubtfulURI(f.Line, f.What, uri)
 	}
 	for option := range strings.SplitSeq(uri[strings.IndexByte(uri, '?')+1:], "&") {
-		if name := restricts.FindString(option); name != "" && l.inDoubt(option) {
+		if name := restricts.FindString(option); name != "" && name != "maximumConnections" && l.inDoubt(option) { // the placeholder's default is a limit too
 			l.refuseDoubtful(f.Line, c.Name+" option "+name)
 		}
 	}
 	first := len(l.report.Findings)
+	l.target.conn = &c
+	defer func() { l.target.conn = nil }()
 	l.connectorOptions(&c, e, f.Line, query, path)
 	l.checkHostOption(&c, query)
 	ignoreExcludedProtocols(&c, l.report.Findings[first:])
 	l.childrenOf(e, path)
+	if !c.listsEnabled {
+		c.Allow, c.Deny = nil, nil
+	}
 	if !c.monitored {
 		c.Inactivity = 0
 	}
@@ -104,11 +109,15 @@ func (l *loader) connector(e *element, path string) {
 // checkHostOption refuses the one option that restricts a port only together with others. It runs after those were applied.
 func (l *loader) checkHostOption(c *Connector, query string) {
 	for option := range strings.SplitSeq(query, "&") {
-		if strings.EqualFold(strings.TrimSuffix(restrictingOption(option, c.TLS), "=true"), "transport.verifyHostName") {
+		if name := strings.TrimSuffix(restrictingOption(option, c.TLS), "=true"); isHostOption(normalizeOption(name)) {
 			l.report.add(Finding{Line: c.line, What: "connector " + c.Name, Verdict: Refused,
-				Reason: "transport.verifyHostName must be false: a client certificate is accepted from any host"})
+				Reason: name + " must be false: a client certificate is accepted from any host"})
 		}
 	}
+}
+
+func isHostOption(name string) bool {
+	return strings.TrimPrefix(name, "transport.") == "verifyHostName"
 }
 
 // spacedOption matches a separator of URI options with the spaces and line breaks around it.
@@ -147,8 +156,6 @@ type appliedOption struct {
 
 // connectorOptions reads the URI options and the other attributes of a connector.
 func (l *loader) connectorOptions(c *Connector, e *element, line int, query, path string) {
-	l.target.conn = c
-	defer func() { l.target.conn = nil }()
 	for _, a := range e.attrs {
 		if a.name != "uri" {
 			l.attribute(e, a, path)
@@ -176,40 +183,30 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 			continue
 		}
 		frameSize := c.MaxFrameSize
-		l.value(&f, path+"@uri?"+known, value, func() { l.unknownOption(&f, c, name, path) })
+		l.value(&f, path+"@uri?"+known, value, func() { l.unknown(&f, "option", name, knownUnder(path+"@uri", "?")) })
 		at := len(l.report.Findings) - 1
 		last := &l.report.Findings[at]
+		if last.Verdict != Refused && (known == "enabledProtocols" || known == "enabledCipherSuites") {
+			keepSecure(c.TLS, known, last)
+		}
 		switch earlier, repeated := applied[last.key]; {
 		case repeated && last.key == "connector.maxFrameSize" && c.Scheme == "stomp" && earlier.name != known && last.Verdict == Honoured: // ActiveMQ applies both
 			c.MaxFrameSize, last.Verdict, last.Reason = min(frameSize, c.MaxFrameSize), Mapped, "the smaller limit of maxFrameSize and maxDataLength applies to the whole frame"
 		case last.Verdict == Honoured && last.key != "":
 			if repeated && earlier.value != value {
 				l.report.Findings[earlier.finding].Verdict, l.report.Findings[earlier.finding].Reason = Ignored, "a later option replaces it: remove one of them"
+				if restricts.MatchString(known) && !strings.HasSuffix(known, "ClientAuth") { // false cannot replace true
+					l.report.Findings[earlier.finding].Verdict = Refused
+				}
 			}
 			applied[last.key] = appliedOption{known, value, at}
-		case last.Verdict != Refused, attributes[pathOption+known].verdict == Refused:
-		case last.key == "connector.allowedOrigins", last.key == "connector.protocols": // their defaults admit more clients
-		case last.Reason == errNoTLS.Error():
+		case last.Verdict != Refused, last.key == "":
+		case last.key == "connector.wantClientAuth" && c.TLS == nil: // it would refuse no client
 			last.Verdict = Ignored
-		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // an invalid TLS or PROXY option stays refused, because those options control access
+		case !restricts.MatchString(known):
 			last.Verdict, last.Reason = Ignored, last.Reason+". The default applies, as in ActiveMQ"
 		}
 	}
-}
-
-// unknownOption reports an unknown connector option. A misspelt option that restricts clients is
-// refused, because ignoring it would open the port to every client.
-func (l *loader) unknownOption(f *Finding, c *Connector, name, path string) {
-	all := knownUnder(path+"@uri", "?")
-	suggestion := nearest(name, all)
-	k := byXML[pathOption+suggestion]
-	if k == nil || !restricts.MatchString(suggestion) || l.target.withoutEffect(k) != "" ||
-		c.TLS == nil && slices.ContainsFunc(connectorSSLKeys, func(tls Key) bool { return tls.Name == k.Name }) {
-		l.unknown(f, "option", name, all)
-		return
-	}
-	f.key, f.Verdict, f.Reason = k.Name, Refused, "unknown option; did you mean "+suggestion+"? It may affect authentication"
-	l.report.add(*f)
 }
 
 // optionOf returns the name under which a connector option appears in the tables of keys and rules.

@@ -70,15 +70,15 @@ func TestConnectorOptions(t *testing.T) {
 
 	const useless = "transport.soTimeout=1&amp;soTimeout=1&amp;connectionTimeout=1&amp;transport.connectionTimeout=1&amp;transport.trace=true&amp;trace=true" +
 		"&amp;transport.closeAsync=false&amp;keepAlive=true&amp;transport.keepAlive=true&amp;soLinger=0&amp;backlog=9" +
-		"&amp;transport.threadName=x&amp;wireFormat.cacheSize=9&amp;wireFormat.stackTraceEnabled=false&amp;wireFormat.tcpNoDelayEnabled=true&amp;needClientAuth=true&amp;daemon=true"
+		"&amp;transport.threadName=x&amp;wireFormat.cacheSize=9&amp;wireFormat.stackTraceEnabled=false&amp;wireFormat.tcpNoDelayEnabled=true&amp;wantClientAuth=true&amp;daemon=true"
 	_, report = connectors(t, oneConnector("tcp://0.0.0.0:61616?"+useless, `enableStatusMonitor="true" rebalanceClusterClients="true" updateClusterFilter=".*"`), nil)
 	for _, f := range report.Findings {
 		if f.Verdict == Refused || strings.HasPrefix(f.Reason, "unknown") {
 			t.Error(report.Text(f))
 		}
 	}
-	cfg, report = connectors(t, oneConnector("tcp://0.0.0.0:61616?maximumConnections=many&amp;transport.useInactivityMonitor=false&amp;what=ever", ""), nil)
-	if c := cfg.Transports[0]; c.MaxConnections != 0 || c.Inactivity != 0 {
+	cfg, report = connectors(t, oneConnector("tcp://0.0.0.0:61616?socketBufferSize=many&amp;transport.useInactivityMonitor=false&amp;what=ever", ""), nil)
+	if c := cfg.Transports[0]; c.SocketBuffer != 0 || c.Inactivity != 0 {
 		t.Errorf("%+v", c)
 	}
 	if w := report.Warnings(); len(w) != 2 {

@@ -103,6 +103,8 @@ var settingNames = map[string]map[string]string{
 	},
 	"Connector": {
 		"Proxies":        "proxyProtocolFrom",
+		"Allow":          "allowList",
+		"Deny":           "denyList",
 		"Off":            "disabledProtocols",
 		"Speaks":         "protocols",
 		"MaxConnections": "maximumConnections",

@@ -30,7 +30,7 @@ const (
 
 // keys is the table of all keys. A key without a flag and a variable can be set only in the file.
 // Scoped keys exist once for each connector, policy and so on.
-var keys = slices.Concat(nodeKeys, clientsKeys, preferredKeys, reloadKeys, standbyKeys, connectorKeys, connectorProxyKeys, amqpKeys, connectorSSLKeys, sslKeys, networkKeys, consoleKeys, consoleProxyKeys, usageKeys, quotaKeys, accessKeys, ldapKeys, messagingKeys, selectorCacheKeys, statisticsKeys, policyKeys, headerInterceptorKeys, redeliveryKeys, routingKeys, logKeys)
+var keys = slices.Concat(nodeKeys, clientsKeys, preferredKeys, reloadKeys, standbyKeys, connectorKeys, connectorProxyKeys, addressListKeys, amqpKeys, connectorSSLKeys, sslKeys, networkKeys, consoleKeys, consoleProxyKeys, usageKeys, quotaKeys, accessKeys, ldapKeys, messagingKeys, selectorCacheKeys, statisticsKeys, policyKeys, headerInterceptorKeys, redeliveryKeys, routingKeys, logKeys)
 
 var nodeKeys = []Key{
 	{Name: "broker.name", Flag: "broker-name", Env: "QUORATE_BROKER_NAME", XML: []string{pathBroker + "@brokerName"},

@@ -32,7 +32,7 @@ var connectorKeys = []Key{
 		Doc: "Listen address for MQTT clients, or `off`. By default, only the master accepts clients. The setting changes the first `mqtt://` connector in the file, or adds a connector."},
 
 	{Name: "connector.maximumConnections", XML: []string{pathOption + "maximumConnections"},
-		Type: "number", Default: "0", set: integer(func(t *target) *int { return &t.conn.MaxConnections }, 0, math.MaxInt32),
+		Type: "number", Default: "0", set: minusOneAsZero(integer(func(t *target) *int { return &t.conn.MaxConnections }, 0, math.MaxInt32)),
 		Doc: "Maximum number of open connections. Further connections receive an error and are closed. With 0, only the limit on open files applies, which all connectors share."},
 	{Name: "connector.maximumConsumersAllowedPerConnection", XML: []string{pathConnector + "@maximumConsumersAllowedPerConnection"},
 		Type: "number", Default: "0", set: integer(func(t *target) *int { return &t.conn.MaxConsumers }, 0, math.MaxInt32),

@@ -25,18 +25,14 @@ func networks(field func(*target) *[]netip.Prefix) setter {
 	return func(t *target, s string) (note string, err error) {
 		var all []netip.Prefix
 		for _, word := range parseList(s) {
-			network, err := netip.ParsePrefix(word)
-			if ip, notIP := netip.ParseAddr(word); notIP == nil {
-				ip = ip.Unmap().WithZone("")
-				network, err = netip.PrefixFrom(ip, ip.BitLen()), nil
-			}
-			if err != nil || network.Addr().Is4In6() {
+			network, ok := parseNetwork(word)
+			if !ok {
 				return "", fmt.Errorf("%q is not an IP address or network: expected the addresses of the load balancers, such as 10.0.0.5,10.1.0.0/24", clip(word))
 			}
 			if network.Bits() == 0 {
 				note = "every address is trusted: any client that reaches the port directly can choose its address"
 			}
-			all = append(all, network.Masked())
+			all = append(all, network)
 		}
 		if all == nil {
 			return "", errors.New("the list is empty: expected the addresses of the load balancers, such as 10.0.0.5,10.1.0.0/24")

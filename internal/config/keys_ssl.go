@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,12 +49,12 @@ var connectorSSLKeys = []Key{
 	{Name: "connector.wantClientAuth", XML: []string{pathOption + "wantClientAuth", pathOption + "transport.wantClientAuth"},
 		Type: "true or false", Default: "false", set: clientAuth(func(t *sslcontext.Terms) *bool { return &t.Want }),
 		Doc: "Whether clients are asked for a certificate. A client without a certificate is accepted. A client with an invalid certificate is refused."},
-	{Name: "connector.enabledProtocols", XML: []string{pathOption + "transport.enabledProtocols"},
+	{Name: "connector.enabledProtocols", XML: []string{pathOption + "transport.enabledProtocols", pathOption + "enabledProtocols"},
 		Type: "list of words", Without: "`TLSv1.2,TLSv1.3`", set: setProtocolVersions,
-		Doc: "Enabled TLS versions: `TLSv1.3`, `TLSv1.2`, and for old clients `TLSv1.1` and `TLSv1`."},
-	{Name: "connector.enabledCipherSuites", XML: []string{pathOption + "transport.enabledCipherSuites"},
+		Doc: "Enabled TLS versions: `TLSv1.3`, `TLSv1.2`, and for old clients `TLSv1.1` and `TLSv1`. The old versions need the prefix `transport.`."},
+	{Name: "connector.enabledCipherSuites", XML: []string{pathOption + "transport.enabledCipherSuites", pathOption + "enabledCipherSuites"},
 		Type: "list of words", Without: "the cipher suites that are currently considered secure", set: setCiphers,
-		Doc: "Enabled cipher suites, by their Java names. TLS 1.3 is disabled unless the list has one of its suites (`TLS_AES_128_GCM_SHA256`, `TLS_AES_256_GCM_SHA384`, `TLS_CHACHA20_POLY1305_SHA256`). Listing one of them enables all three."},
+		Doc: "Enabled cipher suites, by their Java names. TLS 1.3 is disabled unless the list has one of its suites (`TLS_AES_128_GCM_SHA256`, `TLS_AES_256_GCM_SHA384`, `TLS_CHACHA20_POLY1305_SHA256`). Listing one of them enables all three. Weak suites need the prefix `transport.`."},
 }
 
 // storePath returns a setter for a Spring resource name, which may be a file: or classpath: URL.
@@ -97,7 +98,7 @@ func setSSLProtocol(_ *target, s string) (string, error) {
 }
 
 // errNoTLS is returned for a TLS option on a connector without TLS.
-var errNoTLS = errors.New("it applies only to connectors with TLS, such as ssl://")
+var errNoTLS = errors.New("it applies only to connectors with TLS, such as ssl://: change the scheme, or remove the option")
 
 func clientAuth(field func(*sslcontext.Terms) *bool) setter {
 	return func(t *target, s string) (string, error) {
@@ -151,4 +152,20 @@ func setCiphers(t *target, s string) (string, error) {
 		notes = append(notes, strings.Join(weak, ", ")+" is weak, but is enabled because it is listed")
 	}
 	return strings.Join(notes, "; "), nil
+}
+
+// keepSecure removes the old versions or weak cipher suites that an option without the prefix "transport."
+// has listed. ActiveMQ ignores such an option, so it may restrict a port but must not weaken it.
+func keepSecure(t *sslcontext.Terms, option string, f *Finding) {
+	list, weak := &t.Protocols, func(version uint16) bool { return version < tls.VersionTLS12 }
+	if option == "enabledCipherSuites" {
+		list, weak = &t.Ciphers, func(suite uint16) bool { return sslcontext.Weak([]uint16{suite}) != nil }
+	}
+	if !slices.ContainsFunc(*list, weak) {
+		return
+	}
+	f.Verdict, f.Reason = Mapped, "only the secure entries apply: to enable the others, write transport."+option
+	if *list = slices.DeleteFunc(*list, weak); len(*list) == 0 {
+		f.Verdict = Refused
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -66,14 +65,14 @@ func readSources(src Sources) (*loader, error) {
 // silent returns a loader for the same beans, whose findings are discarded.
 func (l *loader) silent() *loader {
 	x := newLoader(l.src)
-	x.properties, x.beansByID = l.properties, l.beansByID
+	x.properties, x.beansByID, x.consulted = l.properties, l.beansByID, l.consulted
 	x.preparePlaceholders()
 	return x
 }
 
 func newLoader(src Sources) *loader {
 	src.File = FilePath(src.File)
-	l := &loader{src: src, report: &Report{File: src.File}, variables: map[string]string{}, beansUsed: map[*element]bool{}, beanProperties: map[*element]map[string]string{}}
+	l := &loader{src: src, report: &Report{File: src.File}, variables: map[string]string{}, consulted: map[string]bool{}, beansUsed: map[*element]bool{}, beanProperties: map[*element]map[string]string{}}
 	for _, v := range src.Environ {
 		name, value, _ := strings.Cut(v, "=")
 		l.variables[name] = value
@@ -96,6 +95,9 @@ func (l *loader) read() error {
 	}
 	l.checkDefinitions()
 	l.checkDoubtfulKeys()
+	defer l.unknownVariables()
+	defer l.unknownProperties()
+	defer l.checkEmptyRestrictions()
 	defer l.checkJavaVariables() // resolve also looks up properties
 	defer l.checkJavaSecurity()
 	defer l.checkDifferences()
@@ -108,6 +110,7 @@ func (l *loader) read() error {
 type loader struct {
 	src        Sources
 	variables  map[string]string
+	consulted  map[string]bool   // the variables that were looked up
 	properties map[string]string // Java system properties from the JVM options
 	heap       int64             // -Xmx in bytes; 0 if not set
 	target     target
@@ -144,6 +147,7 @@ type loader struct {
 
 // env looks a variable up.
 func (l *loader) env(name string) (string, bool) {
+	l.consulted[name] = true
 	v, ok := l.variables[name]
 	return v, ok
 }
@@ -261,7 +265,6 @@ func (l *loader) environment() {
 			l.setOverride(k, k.Env, v)
 		}
 	}
-	l.unknownVariables()
 }
 
 // FileVariable is the environment variable that names the configuration file if no flag does. The
@@ -269,31 +272,6 @@ func (l *loader) environment() {
 const FileVariable = envPrefix + "CONFIG"
 
 const envPrefix = "QUORATE_"
-
-// unknownVariables reports variables that have the QUORATE_ prefix but are unknown or not in upper
-// case.
-func (l *loader) unknownVariables() {
-	known := []string{strings.TrimPrefix(FileVariable, envPrefix)}
-	for _, k := range keys {
-		if k.Env != "" {
-			known = append(known, strings.TrimPrefix(k.Env, envPrefix))
-		}
-	}
-	for _, v := range slices.Sorted(maps.Keys(l.variables)) {
-		if capitals := strings.ToUpper(v); capitals != v && strings.HasPrefix(capitals, envPrefix) && slices.Contains(known, capitals[len(envPrefix):]) {
-			l.report.add(Finding{What: v, Verdict: Ignored, Reason: "variable names must be in upper case: " + capitals})
-		}
-		name, ours := strings.CutPrefix(v, envPrefix)
-		if !ours || slices.Contains(known, name) {
-			continue
-		}
-		f := Finding{What: v, Verdict: Ignored, Reason: "unknown variable"}
-		if n := nearest(name, known); n != "" {
-			f.Reason += "; did you mean " + envPrefix + n + "?"
-		}
-		l.report.add(f)
-	}
-}
 
 // flags applies the command-line flags.
 func (l *loader) flags() error {

@@ -2,8 +2,6 @@ package config
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/security/access"
@@ -39,7 +37,6 @@ func (l *loader) environmentLogins() {
 	if _, _, ok := l.login(jmxLogin); ok {
 		l.report.add(Finding{What: jmxLogin.user, Verdict: Ignored, Reason: "there is no JMX port. Jolokia on port 8161 serves the same beans to " + webLogin.user})
 	}
-	l.unknownLoginVariables()
 }
 
 // login returns the user name and the password from a pair of variables. If only one of them is
@@ -98,21 +95,4 @@ func (l *loader) webUser(v loginVariables, name, password string) {
 	users := access.NewUsers()
 	users.Add(name, password, "admin,admins,user,users") // the roles in the stock files of ActiveMQ 5 and 6
 	l.target.cfg.Console.Users = &access.Guard{Login: users}
-}
-
-// unknownLoginVariables warns about misspelt login variables, and about the login variables of
-// other ActiveMQ container images.
-func (l *loader) unknownLoginVariables() {
-	known := []string{"ACTIVEMQ_USER", "ACTIVEMQ_ENCRYPTION_PASSWORD"}
-	for _, v := range []loginVariables{connectionLogin, webLogin, webAdminLogin, jmxLogin} {
-		known = append(known, v.user, v.password)
-	}
-	for _, name := range slices.Sorted(maps.Keys(l.variables)) {
-		upper := strings.ToUpper(name)
-		isLogin := strings.HasPrefix(upper, "ACTIVEMQ_") && slices.ContainsFunc([]string{"_USER", "_PASS", "_LOGIN"}, func(part string) bool { return strings.Contains(upper, part) })
-		if isLogin && l.variables[name] != "" && !slices.Contains(known, name) && !l.isPlaceholder(name) {
-			l.report.add(Finding{What: name, Verdict: Ignored,
-				Reason: fmt.Sprintf("this variable sets no login. Use %s and %s for clients, or %s and %s for the console", connectionLogin.user, connectionLogin.password, webLogin.user, webLogin.password)})
-		}
-	}
 }

@@ -335,6 +335,9 @@ func (n *Network) ignoreOptions(scheme, query string) {
 	for option := range strings.SplitSeq(query, "&") {
 		switch name, _, _ := strings.Cut(option, "="); {
 		case name == "" || isAddressOption(scheme, name):
+		case scheme != "tcp" && isMisspeltTLSList(name):
+			n.ignore(n.Line, "address", name, unknownOption(name, addressOptions))
+			n.ignored[len(n.ignored)-1].refuseRestriction()
 		case isAddressOption("failover", name):
 			n.ignore(n.Line, "address", name, "it applies only to a failover: URI")
 		case strings.Contains(name, ".") && !strings.Contains(name, ".enabled") || slices.Contains(tuningOptions, name):
@@ -343,6 +346,11 @@ func (n *Network) ignoreOptions(scheme, query string) {
 			n.ignore(n.Line, "address", name, unknownOption(name, slices.Concat(addressOptions, tuningOptions)))
 		}
 	}
+}
+
+// isMisspeltTLSList reports whether name nearly spells a list of TLS versions or cipher suites.
+func isMisspeltTLSList(name string) bool {
+	return tlsListOption.MatchString(misspelt(name, addressOptions)+"=") && !tlsListOption.MatchString(name+"=")
 }
 
 // isAddressOption reports whether Network.add applies the named option in a URI with the given

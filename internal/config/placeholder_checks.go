@@ -118,9 +118,9 @@ func (p *placeholders) doubt() string {
 var portDefinition = regexp.MustCompile(`^[^=]*(?i:port)=\d+$`)
 
 // harmlessDefinition matches the properties without which a node admits no further client: a port, the
-// widest address, its own certificate, and Java's public certificate authorities. It also matches the
-// TLS versions and cipher suites, whose defaults are secure.
-var harmlessDefinition = regexp.MustCompile(portDefinition.String() + `|^([^=]*=0\.0\.0\.0|jdk\.tls\..*|javax\.net\.ssl\.(keyStore.*|trustStorePassword=.*|trustStore=(.*[/\\])?cacerts))$`)
+// widest address, its own certificate, and Java's public certificate authorities. It also matches a
+// list of TLS versions with the oldest version that a node uses by default.
+var harmlessDefinition = regexp.MustCompile(portDefinition.String() + `|^([^=]*=0\.0\.0\.0|jdk\.tls\.client\.protocols=.*TLSv1\.2.*|javax\.net\.ssl\.(keyStore.*|trustStorePassword=.*|trustStore=(.*[/\\])?cacerts))$`)
 
 // checkJavaVariables refuses a property that the configuration uses, if ActiveMQ would take its value
 // from one of Java's own variables or files of options. The variables are not applied, because they often serve other programs.

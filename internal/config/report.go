@@ -34,6 +34,7 @@ type Finding struct {
 	key      string // name of the key that it set
 	cause    bool   // this finding may be the cause of other refusals
 	doubtful bool   // see loader.needsUnread
+	emptied  bool   // placeholders have made its value empty
 	option   bool   // a JVM option that has no effect
 }
 

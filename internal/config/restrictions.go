@@ -30,23 +30,26 @@ func restrictingOption(text string, terms *sslcontext.Terms) string {
 		}
 		path := pathOption + normalizeOption(name)
 		if _, known := attributes[path]; !known && byXML[path] == nil {
+			if nearest(name, knownUnder(pathConnector+"@uri", "?")) == "" && suggestsRestriction(name) {
+				return name
+			}
 			path = pathOption + nearest(name, knownUnder(pathConnector+"@uri", "?"))
 		}
 		on, err := parseBool(value)
 		harmless := false
 		switch k := byXML[path]; {
-		case path == pathOption+"transport.verifyHostName":
+		case isHostOption(strings.TrimPrefix(path, pathOption)):
 			harmless = !on && err == nil || !asksForCertificate(terms)
 		case k == nil:
 			harmless = attributes[path].verdict != Refused
 		case k.Name == "connector.needClientAuth":
-			harmless = terms == nil || !on && err == nil
+			harmless = !on && err == nil
 		case k.Name == "connector.enabledProtocols":
-			harmless = terms == nil || strings.Contains(value, "TLSv1.2") && strings.Contains(value, "TLSv1.3")
-		case k.Name == "connector.enabledCipherSuites":
-			harmless = terms == nil
+			harmless = strings.Contains(value, "TLSv1.2") && strings.Contains(value, "TLSv1.3")
+		case k.Name == "connector.maximumConnections":
+			harmless = value == "1000" // part of every address that is copied from ActiveMQ's stock file
 		default:
-			harmless = !slices.Contains([]string{"connector.protocols", "connector.allowedOrigins", "connector.proxyProtocolFrom"}, k.Name)
+			harmless = k.Name == "connector.wantClientAuth" || !restricts.MatchString(path)
 		}
 		if !harmless && on {
 			return name + "=true"
@@ -150,18 +153,21 @@ func enables(t *sslcontext.Terms, algorithm string) bool {
 		})
 }
 
+// javaProperties returns the system properties that ActiveMQ would have, from all sources.
+func (l *loader) javaProperties() map[string]string {
+	all := map[string]string{}
+	for _, d := range l.unappliedDefinitions() {
+		all[d.name] = d.value
+	}
+	maps.Copy(all, l.properties)
+	maps.Copy(all, l.src.Define)
+	return all
+}
+
 // checkJavaSecurity refuses the settings of Java's security that would restrict the node, wherever they are defined.
 func (l *loader) checkJavaSecurity() {
-	all, shared := map[string]string{}, map[string]bool{}
-	for _, d := range l.unappliedDefinitions() {
-		all[d.name], shared[d.name] = d.value, true
-	}
-	for _, own := range []map[string]string{l.properties, l.src.Define} {
-		for name, value := range own {
-			all[name], shared[name] = value, false
-		}
-	}
-	check := func(origin, name, value string, shared bool) {
+	all := l.javaProperties()
+	check := func(origin, name, value string) {
 		advice := ""
 		if name == "java.security.manager" && value != "allow" && value != "disallow" || strings.HasPrefix(name, "login.config.url.") {
 			advice = "remove it"
@@ -171,17 +177,13 @@ func (l *loader) checkJavaSecurity() {
 				advice = u.adviceFor(name, value, strings.EqualFold(all["com.sun.net.ssl.checkRevocation"], "true"))
 			}
 		}
-		f := Finding{What: origin + name, Verdict: Refused, Reason: "it restricts access, and is not supported: " + advice}
-		if shared && strings.HasPrefix(name, "jdk.tls.") { // as in harmlessDefinition
-			f.Verdict = Ignored
-		}
 		if advice != "" {
-			l.report.add(f)
+			l.report.add(Finding{What: origin + name, Verdict: Refused, Reason: "it restricts access, and is not supported: " + advice})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if !onlyInFile.MatchString(name) {
-			check("-D", name, all[name], shared[name])
+			check("-D", name, all[name])
 		}
 	}
 	const property = "java.security.properties"
@@ -202,7 +204,7 @@ func (l *loader) checkJavaSecurity() {
 		entries[p.Name] = strings.TrimSpace(p.Value)
 	}
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
-		check("-D"+property+": ", name, entries[name], shared[property])
+		check("-D"+property+": ", name, entries[name])
 	}
 }
 

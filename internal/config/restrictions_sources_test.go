@@ -19,7 +19,7 @@ func restrictedBroker(t *testing.T) func(inside string, src Sources) (*Config, *
 }
 
 // harmlessKeys are the connector options that only tune a port or limit its resources. The names omit "connector.".
-var harmlessKeys = strings.Fields(`maximumConnections maxFrameSize connectAttemptTimeout soWriteTimeout socketBufferSize defaultHeartBeat
+var harmlessKeys = strings.Fields(`maxFrameSize connectAttemptTimeout soWriteTimeout socketBufferSize defaultHeartBeat
 	hbGracePeriodMultiplier maxInactivityDuration maxInactivityDurationInitalDelay useInactivityMonitor tightEncodingEnabled cacheEnabled version
 	minmumWireFormatVersion protocolDetectionTimeOut allowLinkStealing defaultKeepAlive subscriptionStrategy activeMQSubscriptionPrefetch
 	publishDollarTopics producerCredit transformer allowNonSaslConnections idleTimeout maxAmqpFrameSize wantClientAuth`)
@@ -37,6 +37,7 @@ func TestRestrictingOptionsOfEverySource(t *testing.T) {
 		"protocols":           {"auto.protocols=default", func(c Connector) bool { return len(c.Speaks) == 1 }},
 		"allowedOrigins":      {"allowedOrigins=a.example", func(c Connector) bool { return len(c.Origins) == 1 }},
 		"proxyProtocolFrom":   {"proxyProtocolFrom=127.0.0.1", func(c Connector) bool { return len(c.Proxies) == 1 }},
+		"maximumConnections":  {"maximumConnections=5", func(c Connector) bool { return c.MaxConnections == 5 }},
 		"misspelt":            {"needClientAut=true", func(Connector) bool { return false }},
 		"jetty.config":        {"jetty.config=a.xml", func(Connector) bool { return false }},
 	}
@@ -95,21 +96,17 @@ func TestJavaSecurityOfEverySource(t *testing.T) {
 	plain, port, mutual := oneConnector("tcp://localhost:1", ""), oneConnector("ssl://localhost:1", ""), oneConnector("ssl://localhost:1?needClientAuth=true", "")
 	old := oneConnector("ssl://localhost:1?transport.enabledProtocols=TLSv1.1,TLSv1.2", "")
 	bridge := `<networkConnectors><networkConnector uri="static:(ssl://localhost:1)"/></networkConnectors>`
-	const (
-		harmless  = iota
-		algorithm // only reported in a source that is not applied
-		refused
-	)
+	const harmless, refused = false, true
 	for _, c := range []struct {
 		inside, option, content string
-		want                    int
+		want                    bool
 	}{
-		{port, file, "jdk.tls.disabledAlgorithms=TLSv1.2", algorithm},
-		{bridge, "-Djava.security.properties==file:java.security", "jdk.tls.disabledAlgorithms=SSLv3, AES_128_CBC", algorithm},
-		{old, file, ofJava, algorithm},
-		{port, "-Djdk.tls.namedGroups=secp384r1", "", algorithm},
-		{port, "-Djdk.tls.server.protocols=TLSv1.3", "", algorithm},
-		{port, "-Djdk.tls.server.cipherSuites=TLS_AES_256_GCM_SHA384", "", algorithm},
+		{port, file, "jdk.tls.disabledAlgorithms=TLSv1.2", refused},
+		{bridge, "-Djava.security.properties==file:java.security", "jdk.tls.disabledAlgorithms=SSLv3, AES_128_CBC", refused},
+		{old, file, ofJava, refused},
+		{port, "-Djdk.tls.namedGroups=secp384r1", "", refused},
+		{port, "-Djdk.tls.server.protocols=TLSv1.3", "", refused},
+		{port, "-Djdk.tls.server.cipherSuites=TLS_AES_256_GCM_SHA384", "", refused},
 		{mutual, file, "jdk.certpath.disabledAlgorithms=MD5, RSA keySize < 4096", refused},
 		{port, file, "include other.security", refused},
 		{port, "-Djava.security.properties=.", "", refused},
@@ -117,10 +114,10 @@ func TestJavaSecurityOfEverySource(t *testing.T) {
 		{plain, "-Djava.security.manager", "", refused},
 		{mutual, revoked, "", refused},
 		{bridge, revoked, "", refused},
-		{port, "-Djdk.tls.unknownRestriction=true", "", algorithm},
-		{bridge, "-Djdk.tls.client.SignatureSchemes=ed25519", "", algorithm},
-		{mutual, "-Djdk.tls.maxCertificateChainLength=2", "", algorithm},
-		{old, file, "jdk.tls.disabledAlgorithms=tlsv1.1", algorithm},
+		{port, "-Djdk.tls.unknownRestriction=true", "", refused},
+		{bridge, "-Djdk.tls.client.SignatureSchemes=ed25519", "", refused},
+		{mutual, "-Djdk.tls.maxCertificateChainLength=2", "", refused},
+		{old, file, "jdk.tls.disabledAlgorithms=tlsv1.1", refused},
 		{port, file, "jdk.disabled.namedCurves=secp256r1", refused},
 
 		{plain, file + " -Djdk.tls.namedGroups=secp384r1 " + revoked, "jdk.tls.disabledAlgorithms=TLSv1.2", harmless},
@@ -148,7 +145,7 @@ func TestJavaSecurityOfEverySource(t *testing.T) {
 			name, value, _ := strings.Cut(word[2:], "=")
 			defined[name] = value
 		}
-		for i, src := range []Sources{
+		for _, src := range []Sources{
 			{Options: strings.Fields(c.option)},
 			{Define: defined},
 			{Environ: []string{"JAVA_TOOL_OPTIONS=" + c.option}},
@@ -157,10 +154,8 @@ func TestJavaSecurityOfEverySource(t *testing.T) {
 			{Options: []string{"@options"}},
 			{Options: []string{"-XX:VMOptionsFile=options"}},
 		} {
-			_, report, err := load(c.inside, src)
-			reported := slices.ContainsFunc(report.Warnings(), func(f Finding) bool { return strings.Contains(f.Reason, "restricts access") })
-			if warns := c.want == algorithm && i >= 2; reported != warns || (err != nil) != (c.want != harmless && !warns) {
-				t.Errorf("%+v from %+v: reported: %v, error: %v", c, src, reported, err)
+			if _, _, err := load(c.inside, src); (err != nil) != c.want {
+				t.Errorf("%+v from %+v: %v", c, src, err)
 			}
 		}
 	}

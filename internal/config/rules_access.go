@@ -40,6 +40,11 @@ var accessAttributes = map[string]rule{
 	pathCertificates + "@discoverLoginConfig": ignored(alwaysLookedFor),
 	pathDual + "@discoverLoginConfig":         ignored(alwaysLookedFor),
 
+	pathBroker + "@connectionTakeoverSameUserOnly":                  mapped("with logins, only the same user can replace a connection"),
+	pathBroker + "@invalidConnectionUserIdTakeoverStatisticEnabled": ignored("there is no such statistic"),
+	pathBroker + "@scopeXaTransactionsByUser": {verdict: Refused, unless: []string{"false"},
+		reason: "another user can complete a prepared transaction if that user has the permissions for all its operations: remove this attribute, and restrict the permissions"},
+
 	pathDirectory + "@authentication": ignored("simple authentication with a name and a password is always used"),
 
 	pathPermission + "@queue":     {verdict: Honoured},

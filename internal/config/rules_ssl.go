@@ -25,7 +25,4 @@ var sslAttributes = map[string]rule{
 	pathSSL + "@secureRandomAlgorithm": ignored(oneTLS),
 	pathSSL + "@provider":              ignored(oneTLS),
 	pathSSL + "@SSLContext":            refused(javaTLS),
-
-	pathOption + "enabledProtocols":    ignored("it has no effect, as in ActiveMQ: write transport.enabledProtocols"),
-	pathOption + "enabledCipherSuites": ignored("it has no effect, as in ActiveMQ: write transport.enabledCipherSuites"),
 }

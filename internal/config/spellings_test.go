@@ -189,7 +189,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"Java's secure ZooKeeper":       {java: "-Dzookeeper.client.secure=true", inside: cluster(""), refusal: "JAVA_TOOL_OPTIONS"},
 		"Java's plain ZooKeeper":        {java: "-Dzookeeper.client.secure=false", inside: cluster(""), holds: loads},
 		"Java's ZooKeeper roots":        {java: "-Dzookeeper.ssl.trustStore.location=own.ts", inside: cluster(`zkSecure="true"`), refusal: "JAVA_TOOL_OPTIONS"},
-		"Java's TLS versions":           {java: "-Djdk.tls.client.protocols=TLSv1.3", inside: tlsBridge, holds: loads},
+		"Java's TLS versions":           {java: "-Djdk.tls.client.protocols=TLSv1.2", inside: tlsBridge, holds: loads},
 
 		"MQTT system topic":        {inside: `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><virtualTopic name="$SYS.>"/></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`, holds: loads},
 		"placeholder after $SYS":   {inside: `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><virtualTopic name="$SYS.$SITE.>"/></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`, refusal: "contains $SITE"},

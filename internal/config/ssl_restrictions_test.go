@@ -40,7 +40,7 @@ func TestUnsupportedTLSRestrictionsAreRefused(t *testing.T) {
 			t.Errorf("%+v with verifyHostName in --openwire: %v", c, err)
 		}
 		_, _, err = Load(Sources{File: "activemq.xml", Environ: []string{"JAVA_TOOL_OPTIONS=" + c.option}})
-		if c.option != "" && (err != nil) != (c.refusal == "crlPath") {
+		if c.option != "" && (err != nil) != (c.refusal != "") {
 			t.Errorf("%+v in JAVA_TOOL_OPTIONS: %v", c, err)
 		}
 	}
@@ -120,7 +120,6 @@ func TestRepeatedConnectorOptions(t *testing.T) {
 		{"stomp://localhost:1?wireFormat.maxFrameSize=2000&amp;wireFormat.maxDataLength=9000", "maxDataLength=9000: the smaller limit", 2000},
 		{"stomp://localhost:1?wireFormat.maxDataLength=2000&amp;wireFormat.maxFrameSize=9000", "maxFrameSize=9000: the smaller limit", 2000},
 		{"stomp://localhost:1?wireFormat.maxFrameSize=2000&amp;wireFormat.maxFrameSize=9000", "maxFrameSize=2000: a later option", 9000},
-		{"ws://localhost:1?allowedOrigins=a.example&amp;transport.allowedOrigins=*", "allowedOrigins=a.example: a later option", 100 * mib},
 	} {
 		cfg, report := loadSSL(t, `<transportConnector uri="`+c.uri+`"/>`, "", nil)
 		if cfg == nil || cfg.Transports[0].MaxFrameSize != c.frame || !strings.Contains(report, c.want) {

@@ -17,6 +17,9 @@ var unknownAttributeRisks = map[string]string{
 	pathForce:      "without persistenceFlag the plugin makes every message non-persistent",
 	pathDrop:       "without attributes the plugin discards all dead-lettered messages",
 
+	pathConnectorPolicy: "it may restrict the clients' addresses",
+	pathAddressPolicy:   "it may restrict the clients' addresses",
+
 	pathSSL:           "it may affect authentication",
 	pathUsers:         "it may affect authentication",
 	pathUser:          "it may affect authentication",

@@ -118,8 +118,8 @@ func TestForeignSyntax(t *testing.T) {
 
 // A variable that differs from a known one only in case is ignored with a hint.
 func TestLowerCaseVariables(t *testing.T) {
-	_, report, err := Load(Sources{Environ: []string{"quorate_stomp=off", "Quorate_other=1", "QUORATE_LOG_LEVEL=Warning"}})
-	if err != nil || len(report.Warnings()) != 1 || !strings.Contains(report.Text(report.Warnings()[0]), "QUORATE_STOMP") || report.Count(Mapped) != 1 {
+	_, report, err := Load(Sources{Environ: []string{"quorate_weight=2", "Quorate_other=1", "QUORATE_LOG_LEVEL=Warning"}})
+	if err != nil || len(report.Warnings()) != 1 || !strings.Contains(report.Text(report.Warnings()[0]), "QUORATE_WEIGHT") || report.Count(Mapped) != 1 {
 		t.Errorf("got %+v, %v", report.Findings, err)
 	}
 }

@@ -75,6 +75,10 @@ func (l *loader) besideBroker(e *element) {
 			l.finding(e, Ignored, "the broker does not refer to it")
 			return
 		}
+		if e.attr("id") == "" && misplaced(e.name) != "" && holdsRestriction(e) {
+			l.finding(e, Refused, "it may restrict access, but has no effect outside the broker: "+misplaced(e.name))
+			return
+		}
 		if nearest(e.name, []string{"broker", "bean", "import"}) == "" {
 			l.finding(e, Ignored, "it is not part of the broker")
 			return
@@ -275,6 +279,7 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	}
 	l.target.line, l.target.kind = f.Line, kindAt(path)
 	expanded, err := l.expandAndDecrypt(value)
+	f.emptied = err == nil && value != "" && expanded == ""
 	if k.Secret {
 		err = withoutQuotedText(err)
 	}
@@ -341,10 +346,15 @@ func attributeRule(path string) (rule, bool) {
 	return r, ok
 }
 
+// unknown reports a setting that the tables do not have. It is refused if it may be a restriction.
 func (l *loader) unknown(f *Finding, kind, name string, known []string) {
 	f.Verdict, f.Reason = Ignored, "unknown "+kind
-	if n := nearest(name, known); n != "" {
-		f.Reason += fmt.Sprintf("; did you mean %s?", n)
+	meant := nearest(name, known)
+	if meant != "" {
+		f.Reason += fmt.Sprintf("; did you mean %s?", meant)
+	}
+	if suggestsRestriction(name) || restricts.MatchString(meant) || suggestsRestriction(misspelt(name, known)) {
+		f.refuseRestriction()
 	}
 	l.report.add(*f)
 }
@@ -381,6 +391,9 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown element in <" + within + ">; " + mayProtect + hint
 	case parent == pathBroker && n != "" && elements[pathBroker+"/"+n].verdict != Ignored:
 		f.Reason = "unknown element" + hint
+	case parent == pathConnector && !slices.Contains(annotations, e.name), holdsRestriction(e):
+		f.Reason = "unknown element in <" + within + ">" + hint
+		f.refuseRestriction()
 	default:
 		l.unknown(&f, "element in <"+within+">", e.name, known)
 		return

@@ -41,7 +41,7 @@ func (n *Node) listen(cfg config.Connector, set *connectorSet) (*connector, erro
 	c := &connector{cfg: cfg, set: set, server: transport.New(transport.Config{
 		Name: cfg.Name, Bind: cfg.Bind, Handler: proto.handler, Refusal: proto.refusal, MaxConnections: cfg.MaxConnections,
 		Room: set.connLimit, LoginTimeout: cfg.ConnectTimeout, ReceiveBuffer: int(cfg.SocketBuffer), SendBuffer: int(cfg.SocketBuffer), Logger: n.log, TLS: n.tls(cfg),
-		Proxies: cfg.Proxies,
+		Proxies: cfg.Proxies, Allow: cfg.Allow, Deny: cfg.Deny,
 	})}
 	addr, err := c.server.Listen()
 	if err != nil {

@@ -137,6 +137,7 @@ func TestStockFiles(t *testing.T) {
 	if root == "" {
 		t.Skip("make suite NAME=consoles downloads ActiveMQ and runs this test")
 	}
+	t.Setenv("QUORATE_CONSOLES", "") // a node would refuse it as a misspelt QUORATE_CONSOLE
 	homes, err := filepath.Glob(filepath.Join(root, "[0-9]*"))
 	if err != nil || len(homes) == 0 {
 		t.Fatalf("no installations in %s: %v", root, err)

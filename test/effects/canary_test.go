@@ -155,7 +155,7 @@ func writeCanaryFiles(t *testing.T, r *run) {
 
 func startCanaryNode(t *testing.T, r *run, name string) *canaryNode {
 	n := &canaryNode{running: &running{}, name: name, file: filepath.Join(r.dir, name+".xml"), web: r.expand("127.0.0.1:$port" + name)}
-	n.environ = []string{"ACTIVEMQ_OPTS=" + javaOptions, "ACTIVEMQ_ENCRYPTION_PASSWORD=" + secret("variable.encryption"), "QUORATE_PASWORD=" + secret("variable.unknown"),
+	n.environ = []string{"ACTIVEMQ_OPTS=" + javaOptions, "ACTIVEMQ_ENCRYPTION_PASSWORD=" + secret("variable.encryption"), "QUORATE_PASSCODE=" + secret("variable.unknown"),
 		"QUORATE_CONSOLE=" + n.web, "QUORATE_LOG_LEVEL=debug", "QUORATE_AUDIT_FILE=" + filepath.Join(r.dir, name+".audit")}
 	for _, k := range config.Keys() {
 		if k.Secret && k.Env != "" && name == "follower" {

@@ -193,7 +193,7 @@ func TestUnusableLoginVariables(t *testing.T) {
 			t.Errorf("the output has a secret: %s", out)
 		}
 	}
-	check("ACTIVEMQ_PASSWORD=x").expect(0, "sets no login")
+	check("ACTIVEMQ_PASSWORD=x").expect(1, "sets no login")
 
 	login := check("ACTIVEMQ_CONNECTION_USER=app", "ACTIVEMQ_CONNECTION_PASSWORD=s3cret")
 	mount := func(user string) {

@@ -129,8 +129,12 @@ func (s *Server) oldestLocked() *Conn {
 func (s *Server) start(nc net.Conn) {
 	s.setSocketOptions(nc)
 	c := &Conn{Conn: nc, server: s, acceptedAt: time.Now()}
-	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.expectProxy()
+	if c.proxy == nil && !c.checkAddress() { // before the limits, so that a refused client evicts no other
+		nc.Close()
+		return
+	}
+	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.wrapTLS()
 	full, ok := s.admit(c)
 	if !ok {

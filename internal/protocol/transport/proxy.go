@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/pires/go-proxyproto"
 )
@@ -41,11 +40,8 @@ func (c *Conn) RemoteAddr() net.Addr {
 // expectProxy records whether the peer is a trusted proxy. A trusted proxy must send a PROXY
 // header. Data from any other peer is never parsed as a header.
 func (c *Conn) expectProxy() {
-	if trusted := c.server.cfg.Proxies; len(trusted) > 0 {
-		peer := ipOf(c.Conn.RemoteAddr())
-		if slices.ContainsFunc(trusted, func(network netip.Prefix) bool { return network.Contains(peer) }) {
-			c.proxy = c.Conn
-		}
+	if trusted := c.server.cfg.Proxies; len(trusted) > 0 && inNetworks(ipOf(c.Conn.RemoteAddr()), trusted) {
+		c.proxy = c.Conn
 	}
 }
 
@@ -75,7 +71,7 @@ func (c *Conn) readProxy() bool {
 	if err != nil && len(header) > 0 && !c.rejected.Load() && c.server.ctx.Err() == nil { // a port check sends nothing
 		c.Refused(err)
 	}
-	return err == nil
+	return err == nil && c.checkAddress()
 }
 
 // readProxyHeader returns the bytes of a PROXY header, or the bytes read before an error. It never

@@ -58,6 +58,9 @@ type Config struct {
 	// Proxies are the networks of trusted load balancers. A connection from one of them must start
 	// with a header of the PROXY protocol, which sets its RemoteAddr.
 	Proxies []netip.Prefix
+	// Deny are the networks whose clients are refused. If Allow is not empty, the clients outside its
+	// networks are refused too. Behind a trusted proxy, both apply to the address in the PROXY header.
+	Allow, Deny []netip.Prefix
 }
 
 // A Server is one listener with its connections.

@@ -107,7 +107,7 @@ other share a name. The ConfigMap records the names for the next upgrade, so a l
 {{- $xml := regexReplaceAll "(?s)<!--.*?-->" (.broker | default "") "" }}
 {{- $found := list }}
 {{- if or .users .usersSecret (contains "AuthenticationPlugin" $xml) }}{{ $found = list "client logins" "console logins" }}{{ end }}
-{{- $found = concat $found (regexFindAll `[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers|max\w+PerUser` $xml -1) }}
+{{- $found = concat $found (regexFindAll `[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowList|denyList|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers|max\w+PerUser` $xml -1) }}
 {{- if include "quorate.replacesConfig" .env }}{{/* the other file may use the files in /conf, or ignore them */}}
 {{- $mounted := $found }}
 {{- $found = list }}

@@ -17,11 +17,11 @@
         trustStore="$dir/trust.p12" trustStorePassword="{ssl.trustStorePassword}"/>
     </sslContext>
     <transportConnectors>
-      <transportConnector name="test" uri="auto://127.0.0.1:$port2?maximumConnections=100&amp;password={connector.password}&amp;other={connector.unknown}"/>
-      <transportConnector name="secure" uri="ssl://127.0.0.1:0?transport.keyStorePassword={connector.keyStorePassword}"/>
+      <transportConnector name="test" uri="auto://127.0.0.1:$port2?maximumConnections=100&amp;passcode={connector.password}&amp;other={connector.unknown}"/>
+      <transportConnector name="secure" uri="ssl://127.0.0.1:0?transport.privateKey={connector.privateKey}"/>
     </transportConnectors>
     <networkConnectors>
-      <networkConnector name="up" uri="static:(tcp://127.0.0.1:$port3?jms.password={address.password}&amp;other={address.unknown})?secret={network.option}"
+      <networkConnector name="up" uri="static:(tcp://127.0.0.1:$port3?jms.password={address.password}&amp;other={address.unknown})?apiKey={network.option}"
         userName="ann" password="${bridge.password}" remoteUserName="far" remotePassword="{user.password}"/>
       <networkConnector name="refused" uri="masterslave:(tcp://127.0.0.1:$port3,tcp://$closing?password={masterslave.password})"
         userName="ann" password="${fromJava}" remoteUserName="far" remotePassword="{network.remotePassword}"/>
