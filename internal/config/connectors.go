@@ -84,7 +84,7 @@ func (l *loader) connector(e *element, path string) {
 		l.checkDoubtfulURI(f.Line, f.What, uri)
 	}
 	for option := range strings.SplitSeq(uri[strings.IndexByte(uri, '?')+1:], "&") {
-		if name := restricts.FindString(option); name != "" && name != "maximumConnections" && l.inDoubt(option) { // the placeholder's default is a limit too
+		if name := restricts.FindString(option); name != "" && l.inDoubt(option) {
 			l.refuseDoubtful(f.Line, c.Name+" option "+name)
 		}
 	}
@@ -117,7 +117,7 @@ func (l *loader) checkHostOption(c *Connector, query string) {
 }
 
 func isHostOption(name string) bool {
-	return strings.TrimPrefix(name, "transport.") == "verifyHostName"
+	return name == "verifyHostName" || strings.HasSuffix(name, ".verifyHostName")
 }
 
 // spacedOption matches a separator of URI options with the spaces and line breaks around it.

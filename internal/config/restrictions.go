@@ -46,8 +46,6 @@ func restrictingOption(text string, terms *sslcontext.Terms) string {
 			harmless = !on && err == nil
 		case k.Name == "connector.enabledProtocols":
 			harmless = strings.Contains(value, "TLSv1.2") && strings.Contains(value, "TLSv1.3")
-		case k.Name == "connector.maximumConnections":
-			harmless = value == "1000" // part of every address that is copied from ActiveMQ's stock file
 		default:
 			harmless = k.Name == "connector.wantClientAuth" || !restricts.MatchString(path)
 		}

@@ -19,7 +19,7 @@ func restrictedBroker(t *testing.T) func(inside string, src Sources) (*Config, *
 }
 
 // harmlessKeys are the connector options that only tune a port or limit its resources. The names omit "connector.".
-var harmlessKeys = strings.Fields(`maxFrameSize connectAttemptTimeout soWriteTimeout socketBufferSize defaultHeartBeat
+var harmlessKeys = strings.Fields(`maximumConnections maxFrameSize connectAttemptTimeout soWriteTimeout socketBufferSize defaultHeartBeat
 	hbGracePeriodMultiplier maxInactivityDuration maxInactivityDurationInitalDelay useInactivityMonitor tightEncodingEnabled cacheEnabled version
 	minmumWireFormatVersion protocolDetectionTimeOut allowLinkStealing defaultKeepAlive subscriptionStrategy activeMQSubscriptionPrefetch
 	publishDollarTopics producerCredit transformer allowNonSaslConnections idleTimeout maxAmqpFrameSize wantClientAuth`)
@@ -37,7 +37,6 @@ func TestRestrictingOptionsOfEverySource(t *testing.T) {
 		"protocols":           {"auto.protocols=default", func(c Connector) bool { return len(c.Speaks) == 1 }},
 		"allowedOrigins":      {"allowedOrigins=a.example", func(c Connector) bool { return len(c.Origins) == 1 }},
 		"proxyProtocolFrom":   {"proxyProtocolFrom=127.0.0.1", func(c Connector) bool { return len(c.Proxies) == 1 }},
-		"maximumConnections":  {"maximumConnections=5", func(c Connector) bool { return c.MaxConnections == 5 }},
 		"misspelt":            {"needClientAut=true", func(Connector) bool { return false }},
 		"jetty.config":        {"jetty.config=a.xml", func(Connector) bool { return false }},
 	}

@@ -28,7 +28,7 @@ const (
 	noStandby           = "the store directory is always locked, and a second process does not wait for the lock: for a standby, use replicatedLevelDB with a separate directory for each node"
 	noJMX               = "there is no JMX port, and Jolokia serves all MBeans to the console's users: restrict them in jolokia-access.xml"
 	unsupportedSecurity = "this security setting is not supported, and ignoring it would leave the broker unprotected"
-	noTransactionCount  = "this limit is not supported: remove it, and limit the size of a transaction with --transaction-limit"
+	noTransactionCount  = "this limit is not supported: --transaction-limit limits the size of a transaction"
 	indexTuning         = "it tunes the index of LevelDB or KahaDB, which Quorate does not use"
 )
 
@@ -138,9 +138,9 @@ var attributes = map[string]rule{
 	pathBroker + "@tmpDataDirectory":                       ignored("non-persistent messages spill into the store's directory"),
 	pathBroker + "@cacheTempDestinations":                  ignored("temporary destinations are always kept in the master's memory"),
 	pathBroker + "@enableStatistics":                       ignored("statistics are always kept"),
-	pathBroker + "@maxUncommittedCount":                    {verdict: Refused, unless: []string{"0", "-1"}, reason: noTransactionCount},
-	pathBroker + "@maxOpenTransactions":                    {verdict: Refused, unless: []string{"-1"}, reason: noTransactionCount},
-	pathBroker + "@maxOpenLocalTransactionsPerConnection":  {verdict: Refused, unless: []string{"-1"}, reason: noTransactionCount},
+	pathBroker + "@maxUncommittedCount":                    ignored(noTransactionCount),
+	pathBroker + "@maxOpenTransactions":                    ignored(noTransactionCount),
+	pathBroker + "@maxOpenLocalTransactionsPerConnection":  ignored(noTransactionCount),
 	pathBroker + "@adjustUsageLimits":                      ignored("the limits apply as configured"),
 	pathBroker + "@diskUsageCheckRegrowThreshold":          ignored("the limits apply as configured"),
 	pathBroker + "@schedulePeriodForDiskUsageCheck":        ignored("the limits apply as configured"),

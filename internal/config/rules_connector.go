@@ -39,7 +39,7 @@ var connectorOptions = map[string]string{
 	"soLinger backlog trafficClass typeOfService diffServ useLocalHost": "the operating system's default applies",
 	"ioBufferSize": "buffers are allocated on demand",
 	"maxInactivityDuration maxInactivityDurationInitalDelay": "write this option with the prefix \"wireFormat.\"",
-	"verifyHostName": "a client is identified by its certificate, regardless of its host",
+	"verifyHostName socket.verifyHostName":                   "a client is identified by its certificate, regardless of its host",
 
 	"wireFormat.cacheSize":                     "the cache size is always 1024, ActiveMQ's default",
 	"wireFormat.stackTraceEnabled":             "errors have no stack traces",

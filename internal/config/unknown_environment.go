@@ -15,11 +15,17 @@ var (
 	// kubernetesVariable matches the variables that Kubernetes defines for each service.
 	kubernetesVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)$|_PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?$`)
 
-	// scriptVariable matches the variables of ActiveMQ's start script whose names resemble a restriction.
-	scriptVariable = regexp.MustCompile(`^ACTIVEMQ_(USER|USER_CLASSPATH|SSL_OPTS|ENCRYPTION_PASSWORD)$`)
+	// scriptVariable matches the variables of ActiveMQ's start script and of its clients whose names resemble a restriction.
+	scriptVariable = regexp.MustCompile(`^ACTIVEMQ_(USER|USER_CLASSPATH|SSL_OPTS|ENCRYPTION_PASSWORD|CONNECTION_UR[IL])$`)
 
-	// brokerProperty matches the system properties that are outside the namespaces of other programs.
-	brokerProperty = regexp.MustCompile(`(?i)^((org\.apache\.)?activemq|amq|quorate|broker|transport|security|ssl|tls|auth)\.|^[^.]+$`)
+	// brokerProperty matches the system properties in the broker's namespaces.
+	brokerProperty = regexp.MustCompile(`(?i)^((org\.apache\.)?activemq|amq|quorate)\.`)
+
+	// generalProperty matches the system properties whose names belong to no particular program.
+	generalProperty = regexp.MustCompile(`(?i)^(broker|transport|security|ssl|tls|auth)\.|^[^.]+$`)
+
+	// commandProperty matches the login with which ActiveMQ's own commands connect to JMX.
+	commandProperty = regexp.MustCompile(`^activemq\.jmx\.(user|password)$`)
 )
 
 // restrictingProperties are the system properties of Java and ZooKeeper that restrict access.
@@ -48,7 +54,7 @@ func (l *loader) unknownVariables() {
 
 // usesVariable reports whether the configuration, the start script or Kubernetes accounts for a variable.
 func (l *loader) usesVariable(name string) bool {
-	if l.consulted[name] || l.isPlaceholder(name) {
+	if l.consulted[name] || l.refersTo(name) {
 		return true
 	}
 	if kubernetesVariable.MatchString(name) || scriptVariable.MatchString(name) {
@@ -60,6 +66,20 @@ func (l *loader) usesVariable(name string) bool {
 	}
 	// The shell may have copied the value into a Java option.
 	return value != "" && slices.ContainsFunc(l.src.Options, func(option string) bool { return strings.HasSuffix(option, "="+value) })
+}
+
+// refersTo reports whether the configuration has a placeholder for name, even in a part that is ignored.
+func (l *loader) refersTo(name string) bool {
+	return l.isPlaceholder(name) || l.root != nil && hasPlaceholder(l.root, name)
+}
+
+// hasPlaceholder reports whether an attribute or a text in e or in its descendants refers to name.
+func hasPlaceholder(e *element, name string) bool {
+	in := func(text string) bool {
+		return strings.Contains(text, "${"+name+"}") || strings.Contains(text, "${"+name+":")
+	}
+	return in(string(e.text)) || slices.ContainsFunc(e.attrs, func(a attribute) bool { return in(a.value) }) ||
+		slices.ContainsFunc(e.children, func(child *element) bool { return hasPlaceholder(child, name) })
 }
 
 func (l *loader) unknownVariable(name string, known map[string]bool) {
@@ -99,17 +119,28 @@ func (l *loader) unknownVariable(name string, known map[string]bool) {
 func (l *loader) unknownProperties() {
 	all := l.javaProperties()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if all[name] == "" || l.isPlaceholder(name) || slices.Contains(restrictingProperties, name) {
+		if all[name] == "" || l.refersTo(name) || slices.Contains(restrictingProperties, name) {
 			continue
 		}
 		f := Finding{What: "-D" + name, Reason: "the configuration does not use this property"}
 		if meant := misspelt(name, restrictingProperties); meant != "" {
 			f.Reason += "; did you mean " + meant + "?"
-		} else if !brokerProperty.MatchString(name) || !suggestsRestriction(name) || portDefinition.MatchString(name+"="+all[name]) {
+		} else if !l.addressesBroker(name) || !suggestsRestriction(name) || portDefinition.MatchString(name+"="+all[name]) {
 			continue
 		}
 		f.refuseRestriction()
 		l.report.Findings = slices.DeleteFunc(l.report.Findings, func(o Finding) bool { return o.What == f.What && o.Verdict == Ignored })
 		l.report.add(f)
 	}
+}
+
+// addressesBroker reports whether a system property is meant for the broker. A general name counts only
+// in the broker's own options, because JAVA_TOOL_OPTIONS and its like serve every Java program.
+func (l *loader) addressesBroker(name string) bool {
+	if brokerProperty.MatchString(name) {
+		return !commandProperty.MatchString(name)
+	}
+	_, inOptions := l.properties[name]
+	_, defined := l.src.Define[name]
+	return (inOptions || defined) && generalProperty.MatchString(name)
 }

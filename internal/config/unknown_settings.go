@@ -48,7 +48,7 @@ func isHarmless(path, name string) bool {
 
 // restricts matches the known settings outside the strict parts that restrict access.
 var restricts = regexp.MustCompile(`(?i)ClientAuth|allowedOrigins|auto\.protocols|enabled(Protocols|CipherSuites)|populateJMSXUserID|rejectDurableConsumers|autoStart|` +
-	`securityToken|zkPassword|zkSecure|proxyProtocolFrom|maximumConnections|AllowedPerConnection|ConnectorPolicy|(allow|deny)List`)
+	`securityToken|zkPassword|zkSecure|proxyProtocolFrom|AllowedPerConnection|ConnectorPolicy|(allow|deny)List`)
 
 // restrictsAccess reports whether a node may admit more without the key. An address restricts where a port can be reached.
 func (k *Key) restrictsAccess() bool {
@@ -62,7 +62,7 @@ var (
 
 	restrictionName = regexp.MustCompile(`authenti|authori[sz]|secur|secret|token|anonym|permi[st]|privileg|restrict|forbid|firewall|encrypt|cipher|` +
 		`certif|client ?(auth|cert)|(key|trust) ?store|revo[ck]|(allow|deny|white|black|block) ?list|connector ?policy|proxy ?protocol|same ?user|read ?only|` +
-		`max.*(connections|clients|consumers|producers|subscriptions|frame ?size)|connections? ?limit|` +
+		`max.*(connections|clients|consumers|producers|subscriptions)|connections? ?limit|` +
 		`\b(auth[nz]?|oauth2?|oidc|jwt|jaas|ldaps?|sasl|kerberos|ssl|m?tls|certs?|crl|ocsp|acls?|rbac|roles?|cidrs?|subnets?|ip ?filter|origins?|cors|access|` +
 		`(dis)?allow(ed)?|den(y|ied)|requir(e|ed|es)|enforce|verify|trust(ed)?)\b`)
 

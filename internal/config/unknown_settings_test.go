@@ -19,7 +19,7 @@ func expectRefusal(t *testing.T, setting string, report *Report) {
 func TestUnknownRestrictionInEveryPlace(t *testing.T) {
 	load := restrictedBroker(t)
 	for _, name := range strings.Fields(`requireClientCert allowedIPs ipWhitelist denyFrom anonymousAccess sslOnly minTLSVersion acl
-		maxConnections password needAuth trustedHosts readOnly`) {
+		maxClients password needAuth trustedHosts readOnly`) {
 		variable := strings.ToUpper(strings.ReplaceAll(asWords(name), " ", "_"))
 		for _, inside := range []string{
 			oneConnector("ssl://localhost:1?"+name+"=true", ""),
@@ -48,18 +48,17 @@ func TestUnknownRestrictionInEveryPlace(t *testing.T) {
 func TestMisspeltOrMisplacedRestriction(t *testing.T) {
 	load := restrictedBroker(t)
 	for setting, inside := range map[string]string{
-		"proxyProtocalFrom":  oneConnector("tcp://localhost:1?proxyProtocalFrom=10.0.0.1", ""),
-		"maximumConection":   oneConnector("tcp://localhost:1?maximumConection=5", ""),
-		"maximumConnections": oneConnector("tcp://localhost:1?maximumConnections=few", ""),
-		"maxFramSize":        oneConnector("tcp://localhost:1?wireFormat.maxFramSize=1024", ""),
-		"needClientAuth":     oneConnector("tcp://localhost:1?needClientAuth=true", ""),
-		"verifyHostName":     oneConnector("ssl://localhost:1?needClientAuth=true&amp;verifyHostName=true", ""),
-		"enabledProtocols":   oneConnector("ssl://localhost:1?enabledProtocols=TLSv1.3&amp;transport.enabledProtocols=TLSv1.2", ""),
-		"allowedOrigins":     oneConnector("ws://localhost:1?allowedOrigins=a.example&amp;transport.allowedOrigins=*", ""),
-		"enabeldProtocols":   `<networkConnectors><networkConnector uri="static:(ssl://localhost:1?socket.enabeldProtocols=TLSv1.3)"/></networkConnectors>`,
-		"<gate>":             `<gate><rule deny="10.0.0.0/8"/></gate>`,
-		"<filter>":           `<transportConnectors><transportConnector uri="tcp://localhost:1"><filter/></transportConnector></transportConnectors>`,
-		"ConnectorPolicy":    `<transportConnectorPolicy/>`,
+		"proxyProtocalFrom":     oneConnector("tcp://localhost:1?proxyProtocalFrom=10.0.0.1", ""),
+		"maximumConection":      oneConnector("tcp://localhost:1?maximumConection=5", ""),
+		"socket.verifyHostName": oneConnector("ssl://localhost:1?needClientAuth=true&amp;socket.verifyHostName=true", ""),
+		"needClientAuth":        oneConnector("tcp://localhost:1?needClientAuth=true", ""),
+		"verifyHostName":        oneConnector("ssl://localhost:1?needClientAuth=true&amp;verifyHostName=true", ""),
+		"enabledProtocols":      oneConnector("ssl://localhost:1?enabledProtocols=TLSv1.3&amp;transport.enabledProtocols=TLSv1.2", ""),
+		"allowedOrigins":        oneConnector("ws://localhost:1?allowedOrigins=a.example&amp;transport.allowedOrigins=*", ""),
+		"enabeldProtocols":      `<networkConnectors><networkConnector uri="static:(ssl://localhost:1?socket.enabeldProtocols=TLSv1.3)"/></networkConnectors>`,
+		"<gate>":                `<gate><rule deny="10.0.0.0/8"/></gate>`,
+		"<filter>":              `<transportConnectors><transportConnector uri="tcp://localhost:1"><filter/></transportConnector></transportConnectors>`,
+		"ConnectorPolicy":       `<transportConnectorPolicy/>`,
 	} {
 		_, report, _ := load(inside, Sources{})
 		expectRefusal(t, setting, report)
@@ -74,9 +73,50 @@ func TestMisspeltOrMisplacedRestriction(t *testing.T) {
 	_, report, _ = load(`<networkConnectors><networkConnector uri="static:(ssl://localhost:1)"/></networkConnectors>`,
 		Sources{Environ: []string{"JAVA_TOOL_OPTIONS=-Djdk.tls.client.protocols=TLSv1.3"}})
 	expectRefusal(t, "jdk.tls.client.protocols", report)
-	for _, name := range strings.Fields("maxOpenTransactions maxOpenLocalTransactionsPerConnection maxUncommittedCount scopeXaTransactionsByUser") {
-		_, report, _ := Load(Sources{document: []byte(`<broker ` + name + `="1"/>`)})
-		expectRefusal(t, name, report)
+	_, report, _ = Load(Sources{document: []byte(`<broker scopeXaTransactionsByUser="true"/>`)})
+	expectRefusal(t, "scopeXaTransactionsByUser", report)
+}
+
+// A limit on resources decides neither who may connect nor which messages are kept.
+func TestUnappliedLimitsOnlyWarn(t *testing.T) {
+	expectWarning := func(setting string, src Sources) {
+		t.Helper()
+		name, _, _ := strings.Cut(setting, "=")
+		_, report, err := Load(src)
+		if err != nil || !strings.Contains(fmt.Sprint(report.Warnings()), name) {
+			t.Errorf("%s: the error is %v, and the warnings are %v", setting, err, report.Warnings())
+		}
+	}
+	for name := range strings.FieldsSeq("maxOpenTransactions maxOpenLocalTransactionsPerConnection maxUncommittedCount") {
+		expectWarning(name, Sources{document: []byte(`<broker ` + name + `="100"/>`)})
+	}
+	for option := range strings.FieldsSeq(`maximumConnections= maximumConnections=-5 maximumConnections=99999999999
+		maximumConnections=1000&amp;maximumConnections=2000 maxFrameSize=104857600`) {
+		expectWarning(option, Sources{document: []byte(`<broker>` + oneConnector("tcp://localhost:1?"+option, "") + `</broker>`)})
+	}
+	expectWarning("maximumConnections", Sources{Environ: []string{"QUORATE_OPENWIRE=tcp://localhost:1?maximumConnections=2000"}})
+}
+
+func TestSettingsOfOtherProgramsAreAccepted(t *testing.T) {
+	_, _, err := restrictedBroker(t)(oneConnector("ssl://localhost:1?needClientAuth=true&amp;socket.verifyHostName=false", ""), Sources{
+		Environ: []string{"JAVA_TOOL_OPTIONS=-Dtrust_all_cert=true -Dssl.debug=true -DproxyPassword=a -Dsecurity.provider=a", "ACTIVEMQ_CONNECTION_URL=tcp://localhost:1"},
+		Options: []string{"-Dactivemq.jmx.user=admin", "-Dactivemq.jmx.password=a"},
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestPlaceholderInIgnoredBeanIsAccepted(t *testing.T) {
+	_, _, err := Load(Sources{
+		Environ: []string{"ACTIVEMQ_DB_PASSWORD=a"},
+		Options: []string{"-Dactivemq.db.user=a"},
+		document: []byte(`<beans><broker/><bean id="source" class="org.example.DataSource">
+			<property name="username"><value>${activemq.db.user:sa}</value></property>
+			<property name="password" value="${ACTIVEMQ_DB_PASSWORD}"/></bean></beans>`),
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }
 
