@@ -462,7 +462,7 @@ func (im *importer) holdForSelectors(ctx context.Context) {
 	}
 	if im.listDefinitions(ctx) != nil || im.state == nil {
 		im.holds = append(im.holds, hold{why: "the broker does not list its selectors: if none reads JMSXUserID or JMSDeliveryMode, which the import changes, pass --merge",
-			safe: func(j *job) bool { return j.listed.Persistent && j.listed.UserID == "" }})
+			safe: func(j *job) bool { return j.listed.Persistent && !j.namesUser() }})
 	}
 	im.holdForHeaders(cmp.Or(im.state, newBrokerState()).selectors, stored)
 }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -190,8 +191,13 @@ func (m *mover) headerHolds(text, owner, remedy string, fedBy func(wire.Destinat
 	}
 	add("JMSType", nil, func(j *job) bool { return j.typeKnown })                   // the probe of guessReach lacks the type too
 	add("JMSDeliveryMode", fedBy, func(j *job) bool { return j.listed.Persistent }) // only a store shows the mode
-	add("JMSXUserID", fedBy, func(j *job) bool { return j.listed.UserID+m.opt.To.User+m.opt.To.Password == "" })
+	add("JMSXUserID", fedBy, func(j *job) bool { return !j.namesUser() && m.opt.To.User+m.opt.To.Password == "" })
 	return all
+}
+
+// namesUser reports whether the job may have a JMSXUserID, as a header or as a property. A move loses both.
+func (j *job) namesUser() bool {
+	return j.listed.UserID != "" || bytes.Contains(j.listed.Properties, []byte("JMSXUserID"))
 }
 
 // selectAll represents the selector of a consumer that has none.

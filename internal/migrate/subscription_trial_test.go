@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/openwire"
@@ -18,8 +19,17 @@ import (
 func startWithUser(t *testing.T, name, user string) *testBroker {
 	n := solo.Start(t, master.Config{Name: name})
 	return &testBroker{t, Broker{User: user, URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: name, UserIDs: true}) // the client reports any error
+		_ = openwire.Serve(ctx, conn, keepsSenders{n.Broker}, openwire.Options{BrokerName: name, UserIDs: true}) // the client reports any error
 	})}, n}
+}
+
+// keepsSenders lets the messages of a migration name its user, as in ActiveMQ. The master keeps a
+// message's sender only on its own connections.
+type keepsSenders struct{ broker.Broker }
+
+func (b keepsSenders) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, error) {
+	info.Protocol = "broker"
+	return b.Broker.Connect(info, out)
 }
 
 // The move replaces JMSXUserID, so a selector can have another result at the new broker.

@@ -142,6 +142,7 @@ func checkValue(v any) (err error) {
 
 // The positions of fields in the properties section [AMQP 3.2.4].
 const (
+	fieldUserID        = 1
 	fieldTo            = 2
 	fieldExpiry        = 8
 	fieldGroup         = 10
@@ -179,6 +180,7 @@ func (s amqpSample) sections(e envelope) []byte {
 	annotations, fields := slices.Clone(s.annotations), slices.Clone(s.fields)
 	fields[fieldTo], fields[fieldExpiry], fields[fieldGroup] = value("topic://"+topic), value(nil), value(group)
 	fields[fieldGroupSequence] = value(nil) // a negative number would close the group
+	fields[fieldUserID] = value(nil)        // the broker assigns it
 	if e.expired {
 		fields[fieldExpiry] = value(wire.Timestamp(1))
 	}

@@ -33,7 +33,7 @@ func (g *generator) amqpValue(depth int) []byte {
 		}
 		return b
 	case n < 4 && depth < 3:
-		descriptor := pick[any](g, wire.Symbol("example:type"), uint64(0x0000468C00000004), uint64(wire.TypeProperties))
+		descriptor := pick[any](g, wire.Symbol("example:type"), uint64(0x0000468C00000004), uint64(wire.TypeHeader))
 		return slices.Concat([]byte{0}, wire.AppendValue(nil, descriptor), g.amqpValue(depth+1))
 	}
 	code := pick(g, constructors...)

@@ -44,6 +44,7 @@ type fixture struct {
 	guard   atomic.Pointer[access.Guard]
 	bridged *master.Broker // the broker whose bridge fetches messages, or nil
 
+	userIDs       bool // see master.Config.UserIDs
 	virtualTopics bool // MQTT subscriptions use the queues of virtual topics
 }
 
@@ -55,7 +56,7 @@ func topic(name string) message.Destination {
 	return message.Destination{Kind: message.Topic, Name: name}
 }
 
-func newFixture(t *testing.T, groupsOfAnn string) *fixture {
+func newFixture(t *testing.T, groupsOfAnn string, options ...func(*master.Config)) *fixture {
 	f := &fixture{t: t}
 	f.guard.Store(guardWith(groupsOfAnn))
 	cfg := master.Config{Access: f.guard.Load, UserIDs: true}
@@ -66,6 +67,10 @@ func newFixture(t *testing.T, groupsOfAnn string) *fixture {
 			cfg.Virtual.Composites = append(cfg.Virtual.Composites, policy.Composite{Destination: d, ForwardOnly: true, Forward: []policy.Forward{{Destination: queue(to)}}})
 		}
 	}
+	for _, option := range options {
+		option(&cfg)
+	}
+	f.userIDs = cfg.UserIDs
 	f.Station = station.New(t, cfg)
 	for _, name := range []string{"shop.received", "public.answers"} {
 		f.must(f.Broker.Create(t.Context(), queue(name)))
@@ -162,13 +167,13 @@ func (f *fixture) listen(protocol string) string {
 	return f.Serve(func(ctx context.Context, conn net.Conn) {
 		switch protocol {
 		case "stomp":
-			_ = stomp.Serve(ctx, conn, f.Broker, stomp.Options{UserIDs: true})
+			_ = stomp.Serve(ctx, conn, f.Broker, stomp.Options{UserIDs: f.userIDs})
 		case "openwire":
-			_ = openwire.Serve(ctx, conn, f.Broker, openwire.Options{UserIDs: true})
+			_ = openwire.Serve(ctx, conn, f.Broker, openwire.Options{UserIDs: f.userIDs})
 		case "amqp":
-			_ = amqp.Serve(ctx, conn, f.Broker, amqp.Options{UserIDs: true})
+			_ = amqp.Serve(ctx, conn, f.Broker, amqp.Options{UserIDs: f.userIDs})
 		case "mqtt":
-			_ = mqtt.Serve(ctx, conn, f.Broker, mqtt.Options{UserIDs: true, VirtualTopics: f.virtualTopics})
+			_ = mqtt.Serve(ctx, conn, f.Broker, mqtt.Options{UserIDs: f.userIDs, VirtualTopics: f.virtualTopics})
 		}
 	})
 }

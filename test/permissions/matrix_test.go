@@ -55,11 +55,14 @@ func scheduleOne(f *fixture) {
 }
 
 // sentByAnn reports whether a queue has a message, and checks that each message names ann as its
-// sender.
+// sender. If the broker names no senders, the message must name nobody.
 func sentByAnn(f *fixture, name string) bool {
-	all := f.messages(name)
+	all, want := f.messages(name), ""
+	if f.userIDs {
+		want = "ann"
+	}
 	for _, m := range all {
-		if claim, _ := m.Property("JMSXUserID"); m.UserID != "ann" || claim != nil {
+		if claim, _ := m.Property("JMSXUserID"); m.UserID != want || claim != nil {
 			f.t.Errorf("a message of ann has the user %q and the property JMSXUserID=%v", m.UserID, claim)
 		}
 	}

@@ -4,9 +4,26 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
+
+// TestClaimedSenderIsRemoved checks every path on a broker without populateJMSXUserID.
+func TestClaimedSenderIsRemoved(t *testing.T) {
+	send := operations[0]
+	for _, p := range paths {
+		if !p.supports(send) {
+			continue
+		}
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, allGroups, func(cfg *master.Config) { cfg.UserIDs = false })
+			p.begin(f, send)()
+			f.await("the message", func() bool { return send.hasTakenEffect(f) })
+		})
+	}
+}
 
 // TestConsoleSenders checks that users of the console's own realm send messages under their own
 // names, and only if their roles allow it.

@@ -563,14 +563,16 @@ func TestAdoptedMessagesCountWithTheirBodiesInATrim(t *testing.T) {
 	})
 }
 
-// The master removes a forged property before it counts the message, but the edge keeps the original.
+// The master removes a forged user id before it counts the message, but the edge keeps the original.
 func TestTransactionLimitCountsWhatTheEdgeKeeps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, master.Config{UserIDs: true, Limits: master.Limits{Transaction: 64 << 10}})
+		k := newCluster(t, master.Config{Limits: master.Limits{Transaction: 64 << 10}})
 		c := k.connect(k.a, "")
 		tx := c.begin()
 		for range 10 {
-			c.post(stored(q, "1").With("JMSXUserID", strings.Repeat("x", 10<<10)), tx)
+			m := stored(q, "1")
+			m.UserID = strings.Repeat("x", 10<<10)
+			c.post(m, tx)
 		}
 		wantKind(t, await(t, start(tx.Commit)), broker.KindTxRolledBack)
 	})
@@ -706,5 +708,18 @@ func TestRefusedRequestInATransactionIsReturned(t *testing.T) {
 		tx, err := c.Begin()
 		check(t, err)
 		wantKind(t, c.Send(request.With("ACTION_START_TIME", "1"), tx, func(error) {}), broker.KindInvalidArgument)
+	})
+}
+
+// The relay's encoding must not turn a client's property into AMQP sections, which can contain a user-id.
+func TestRelayedSectionsAreNotForged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, master.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "1").With("", []any{"", int8(message.Whole), []byte("sections with a user-id"), []byte{}, int64(0), int32(0)}))
+		c.consume("q")
+		if n := c.expect("1")[0].Message.Native; n != nil {
+			t.Errorf("the message has the sections %q", n.Before)
+		}
 	})
 }

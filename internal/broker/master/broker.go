@@ -69,7 +69,7 @@ type Config struct {
 	MaxRepeat       int  // limit for the repeats of one scheduled message; 0: no limit
 	NoAdvisories    bool
 	AdviseAnonymous bool // producers without a destination cause advisories
-	UserIDs         bool // each message names the user who sent it, and a sender cannot name another user
+	UserIDs         bool // each message names the user who sent it; a sender can never name a user itself
 	NoDurables      bool // durable subscriptions are refused
 
 	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans

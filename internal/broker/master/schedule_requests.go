@@ -359,11 +359,7 @@ func (c *localConn) sendReply(m *message.Message) error {
 		if hasFailed(m) {
 			m = c.stripForgedOrigin(m)
 		}
-		if c.master.cfg.UserIDs {
-			own := *m
-			own.UserID = c.UserID() // withUserID keeps it for a will
-			m = c.withUserID(&own)
-		}
+		m = broker.WithUserID(m, c.assignedUserID())
 	}
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
 	if err := c.mayRoute(m.Destination, m); err != nil {

@@ -14,13 +14,23 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// withoutForgeries removes the headers that only a broker may set, and sets the user id if that is configured.
+// withoutForgeries removes the headers that only a broker may set, and assigns the sender. Messages of
+// all protocols pass through it. On an internal connection, the sender that the broker has set is kept.
 func (c *localConn) withoutForgeries(m *message.Message) *message.Message {
 	m = c.stripForgedAdvisory(c.stripForgedOrigin(c.master.advisor.stripForeign(m)))
-	if c.master.cfg.UserIDs {
-		m = c.withUserID(m)
+	if c.Info().Protocol == internalProtocol {
+		return broker.WithUserID(m, m.UserID)
 	}
-	return m
+	return broker.WithUserID(m, c.assignedUserID())
+}
+
+// assignedUserID returns the JMSXUserID of the connection's messages. A bridge or a migration cannot
+// pass on the value of another broker, because ActiveMQ lets its clients choose that value.
+func (c *localConn) assignedUserID() string {
+	if !c.master.cfg.UserIDs || c.isPermittedMigration() { // consumers must not take the administrator for the sender
+		return ""
+	}
+	return c.UserID()
 }
 
 // rewrite returns m, the checked message of s, with the headers that are stored. It also sets s.retain.

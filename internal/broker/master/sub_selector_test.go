@@ -61,7 +61,7 @@ func TestDurableSelectsBySender(t *testing.T) {
 		selector      string
 		userIDs, want bool
 	}{
-		{"JMSXUserID = 'ann'", false, true},
+		{"JMSXUserID = 'ann'", false, false},
 		{"JMSXUserID = 'ann'", true, false},
 		{"JMSXProducerTXID = 'TX:c:1'", false, true},
 		{"JMSActiveMQBrokerPath NOT LIKE '%hub%'", false, true},

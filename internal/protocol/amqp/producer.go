@@ -357,13 +357,10 @@ func (p *producer) send(in *incoming) {
 // toMessage converts a received AMQP message to a broker message.
 func (p *producer) toMessage(in *incoming) (*message.Message, error) {
 	transformer, _ := mapping.ParseTransformer(p.s.c.opt.Transformer)
-	payload := in.payload
+	payload, err := mapping.WithUser(in.payload, p.s.c.userID)
 	in.payload = nil // in waits for the outcome, and the message may need only a part
-	if p.s.c.opt.UserIDs {
-		var err error
-		if payload, err = mapping.WithUser(payload, p.s.c.userID); err != nil {
-			return nil, newError("amqp:decode-error", "cannot decode the message to set its user-id (populateJMSXUserID): %v", err)
-		}
+	if err != nil {
+		return nil, newError("amqp:decode-error", "cannot decode the message to replace its user-id: %v", err)
 	}
 	m, err := transformer.Accept(payload, in.format, time.Now(), p.conn.Budget().Of(limits.HeaderMemory)/limits.HeaderGrowth)
 	if err != nil {

@@ -124,15 +124,11 @@ func (w *writer) sendNext() bool {
 func (w *writer) encode(p *outgoingMessage) error {
 	c := w.c
 	if !mapping.IsLarge(p.visible.Message) {
-		encode := mapping.Append
-		if c.opt.UserIDs {
-			encode = mapping.AppendWithUser
-		}
-		w.message, p.transfer.MessageFormat.Value = encode(w.message[:0], p.visible, time.Now())
+		w.message, p.transfer.MessageFormat.Value = mapping.Append(w.message[:0], p.visible, time.Now())
 		p.message = w.message
 		return nil
 	}
-	large, err := mapping.EncodeLarge(c, p.visible, time.Now(), c.opt.UserIDs)
+	large, err := mapping.EncodeLarge(c, p.visible, time.Now())
 	p.more, p.transfer.MessageFormat.Value, p.memory = large.Parts, large.Format, large.Memory
 	if p.memory != nil {
 		c.mu.Lock()

@@ -23,7 +23,7 @@ func serveTwoUsers(t *testing.T) (*master.Broker, string) {
 		return access.Entry{Kind: access.Queue, Pattern: queue, Read: []string{group}, Write: []string{group}, Admin: []string{group}}
 	}
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{entry("salaries", "bosses"), entry("open", "*")}}}
-	n, address := serve(t, master.Config{Access: func() *access.Guard { return g }}, Options{UserIDs: true})
+	n, address := serve(t, master.Config{Access: func() *access.Guard { return g }, UserIDs: true}, Options{UserIDs: true})
 	return n.Broker, address
 }
 

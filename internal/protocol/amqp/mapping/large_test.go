@@ -28,7 +28,6 @@ func withValue(v any) *wire.Message {
 
 func traced(size int) *wire.Message {
 	return with(func(w *wire.Message) {
-		w.Properties.UserID = []byte("me")
 		w.ApplicationProperties = append(w.ApplicationProperties,
 			wire.Pair{Key: "count", Value: uint32(5)}, wire.Pair{Key: "digest", Value: []byte{1}}, wire.Pair{Key: "trace", Value: strings.Repeat("x", size)})
 	})

@@ -15,6 +15,9 @@ import (
 // the Transfer.
 func Append(b []byte, d *broker.Delivery, now time.Time) (sections []byte, format uint32) {
 	o, format := newOutgoing(d, now)
+	if o.packed() {
+		return o.appendPackedWithUser(b, format)
+	}
 	return o.append(b), format
 }
 
@@ -41,11 +44,9 @@ func (o outgoing) packed() bool {
 	return marked == true && o.m.Format == message.Bytes && (jms.Packed(o.m) || wire.HasSections(o.m.Body))
 }
 
+// append appends a message that is not packed.
 func (o outgoing) append(b []byte) []byte {
-	switch {
-	case o.packed():
-		return o.appendPacked(b)
-	case o.m.Native != nil && o.m.Native.Form != message.Lost:
+	if o.m.Native != nil && o.m.Native.Form != message.Lost {
 		return o.appendNative(b)
 	}
 	return wire.AppendMessage(b, o.translate())

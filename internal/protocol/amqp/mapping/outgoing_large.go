@@ -35,27 +35,23 @@ type Large struct {
 // encoded is the Native of a converted message whose body has all sections, ready to be sent.
 var encoded = new(message.Native)
 
-// EncodeLarge is like Append, or AppendWithUser if withUser is set, within the node's memory budget.
-func EncodeLarge(conn payload.Reserver, d *broker.Delivery, now time.Time, withUser bool) (Large, error) {
+// EncodeLarge is like Append, within the node's memory budget.
+func EncodeLarge(conn payload.Reserver, d *broker.Delivery, now time.Time) (Large, error) {
 	to, _ := d.Addresses()
 	of := func(m *message.Message) *broker.Delivery {
 		return &broker.Delivery{Message: m, Destination: to, Count: d.Count, Redelivered: d.Redelivered}
 	}
-	encode := Append
-	if withUser {
-		encode = AppendWithUser
-	}
 	form := payload.Form{
-		Name: fmt.Sprintf("amqp %q %d %t %t", to, d.Count, d.Redelivered, withUser),
+		Name: fmt.Sprintf("amqp %q %d %t", to, d.Count, d.Redelivered),
 		Own:  storedAsAMQP,
 		Cost: func(m *message.Message) int {
-			if o, _ := newOutgoing(of(m), now); cost(m) > budget.Free && o.split(withUser) != nil {
+			if o, _ := newOutgoing(of(m), now); cost(m) > budget.Free && o.split() != nil {
 				return 0
 			}
 			return cost(m)
 		},
 		Apply: func(m *message.Message) *message.Message {
-			sections, format := encode(nil, of(m), now)
+			sections, format := Append(nil, of(m), now)
 			return &message.Message{Native: encoded, Body: sections, Properties: []message.Property{{Name: propFormat, Value: int64(format)}}}
 		},
 	}
@@ -67,7 +63,7 @@ func EncodeLarge(conn payload.Reserver, d *broker.Delivery, now time.Time, withU
 	if m.Native == encoded {
 		return Large{[][]byte{m.Body}, format, memory}, nil
 	}
-	return Large{o.split(withUser), format, memory}, nil
+	return Large{o.split(), format, memory}, nil
 }
 
 // storedAsAMQP reports whether m came from an AMQP sender, and its body needs no conversion.
@@ -77,10 +73,10 @@ func storedAsAMQP(m *message.Message) bool {
 
 // split returns the sections in parts, one of which is the body itself. It returns nil if they must be
 // encoded as a whole.
-func (o outgoing) split(withUser bool) [][]byte {
+func (o outgoing) split() [][]byte {
 	m, n := o.m, o.m.Native
 	switch packed := o.packed(); {
-	case packed && withUser:
+	case packed && !staysAnonymous(m.Body, m.UserID):
 		return nil
 	case packed && !o.rebuilt():
 		if o.failed > 0 || m.Expiration != 0 || o.fired() {

@@ -42,11 +42,12 @@ func TestLargeEncodingEqualsTheUsualOne(t *testing.T) {
 	}
 	for i, m := range all {
 		for j, d := range []*broker.Delivery{{Message: m}, {Message: m, Count: 1}, {Message: m.With(prefixFooter+"f", "v").With("added", "v")}} {
-			for withUser, encode := range map[bool]func([]byte, *broker.Delivery, time.Time) ([]byte, uint32){false: Append, true: AppendWithUser} {
-				want, format := encode(nil, d, now)
-				got, err := EncodeLarge(ownBudget{}, d, now, withUser)
+			for _, user := range []string{"", "ann"} {
+				d.Message.UserID = user
+				want, format := Append(nil, d, now)
+				got, err := EncodeLarge(ownBudget{}, d, now)
 				if err != nil || got.Format != format || !bytes.Equal(slices.Concat(got.Parts...), want) {
-					t.Errorf("message %d, delivery %d, with user %t: the encodings differ (%v)", i, j, withUser, err)
+					t.Errorf("message %d, delivery %d, user %q: the encodings differ (%v)", i, j, user, err)
 				}
 			}
 		}
@@ -71,7 +72,7 @@ func TestCopiedPropertiesHideNoBody(t *testing.T) {
 	for _, format := range []message.Format{message.Text, message.Bytes} {
 		for _, size := range []int{0, 10, 140_000} {
 			reply := &message.Message{Format: format, Body: bytes.Repeat([]byte("x"), size), Properties: request.Properties}
-			large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: reply}, now, false)
+			large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: reply}, now)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -113,7 +114,7 @@ func TestCopiedMessageTypeMustFitTheBody(t *testing.T) {
 		for kind, request := range requests {
 			request.MessageAnnotations = wire.Map{{Key: annotationType, Value: kind}}
 			m := &message.Message{Format: reply.format, Body: reply.body, Properties: JMS.Message(wire.AppendMessage(nil, request), 0, time.Now()).Properties}
-			large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: m}, time.Now(), false)
+			large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: m}, time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -132,7 +133,7 @@ func TestCopiedMessageTypeMustFitTheBody(t *testing.T) {
 // delivered returns a message as an AMQP consumer receives it.
 func delivered(t *testing.T, m *message.Message) *wire.Message {
 	t.Helper()
-	large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now(), false)
+	large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,7 +193,7 @@ func TestUpdatedMessageSharesItsBody(t *testing.T) {
 			sent := &wire.Message{Properties: &wire.Properties{MessageID: id, ReplyTo: wire.Some("topic://r")}, Body: body}
 			d := &broker.Delivery{Message: JMS.Message(wire.AppendMessage(nil, sent), 0, now).With("added", "v")}
 			want, _ := Append(nil, d, now)
-			got, err := EncodeLarge(ownBudget{}, d, now, false)
+			got, err := EncodeLarge(ownBudget{}, d, now)
 			if err != nil || shares && got.Memory != nil || !bytes.Equal(slices.Concat(got.Parts...), want) {
 				t.Errorf("body %d with the id %q is copied or changed (%v)", i, id, err)
 			}

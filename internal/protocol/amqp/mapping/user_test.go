@@ -55,10 +55,34 @@ func TestUserIsNotForged(t *testing.T) {
 		}
 		m := packed(payload, time.Now())
 		m.UserID, m.Destination = "ann", message.Destination{Kind: message.Queue, Name: "q"}
-		sections, _ := AppendWithUser(nil, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now())
+		sections, _ := Append(nil, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now())
 		w, err := wire.DecodeAnyText(sections)
 		if err != nil || string(w.Properties.UserID) != "ann" || len(w.ApplicationProperties) > 0 {
 			t.Errorf("%s: the consumer gets %+v, %v", name, w, err)
 		}
+	}
+}
+
+// A broker that names no senders removes their claims too, and leaves other messages alone.
+func TestAnonymousSender(t *testing.T) {
+	body := wire.Data{make([]byte, 100_000)}
+	for name, w := range map[string]*wire.Message{
+		"user-id":  {Properties: &wire.Properties{UserID: []byte("root")}, Body: body},
+		"property": {ApplicationProperties: wire.Map{{Key: "JMSXUserID", Value: "root"}}, Body: body},
+	} {
+		d := &broker.Delivery{Message: packed(wire.AppendMessage(nil, w), time.Now())}
+		sections, _ := Append(nil, d, time.Now())
+		large, err := EncodeLarge(ownBudget{}, d, time.Now())
+		if err != nil || bytes.Contains(bytes.Join(append(large.Parts, sections), nil), []byte("root")) {
+			t.Errorf("%s: the consumer sees the claim (%v)", name, err)
+		}
+	}
+	const mistyped = "\x00\x53\x73\xc0\x08\x02\x40\xa1\x04root\x00\x53\x77\x40" // the user-id is a string
+	if got, err := WithUser([]byte(mistyped), ""); err != nil || bytes.Contains(got, []byte("root")) {
+		t.Errorf("an invalid user-id becomes %q (%v)", got, err)
+	}
+	usual := wire.AppendMessage(nil, &wire.Message{Properties: &wire.Properties{MessageID: "1", Subject: wire.Some("s")}, Body: body})
+	if n := testing.AllocsPerRun(1, func() { _, _ = WithUser(usual, "") }); n > 0 {
+		t.Errorf("a message without a claim needs %v allocations", n)
 	}
 }
