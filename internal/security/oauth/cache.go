@@ -112,21 +112,29 @@ func (c *Cache) Run(ctx context.Context) {
 func (c *Cache) open(source Source, path string) *keySet {
 	f := &keyFile{path: path, log: c.log.With("issuer", source.Issuer)}
 	s := newKeySet(source)
-	s.mu.keys, s.fetched = f.load(), f.update
+	s.mu.keys, s.mu.confirmed = f.load()
+	s.fetched = f.update
 	return s
 }
 
-// A keyFile is the copy on disk of an issuer's keys.
+// A keyFile is the copy on disk of an issuer's keys. Its modification time is that of the last successful
+// fetch, so that a restart does not prolong the life of the keys.
 type keyFile struct {
 	path    string
 	log     *slog.Logger
 	data    []byte // the keys in use; nil if there are none
 	failing bool   // the last fetch failed
+	expired bool   // the keys had expired by then
 	unsaved bool   // the last write failed
 }
 
-func (f *keyFile) load() (keys Keys) {
-	data, err := os.ReadFile(f.path)
+func (f *keyFile) load() (keys Keys, confirmed time.Time) {
+	var data []byte
+	info, err := os.Stat(f.path)
+	if err == nil {
+		confirmed = info.ModTime()
+		data, err = os.ReadFile(f.path)
+	}
 	if err == nil {
 		keys, err = ParseKeys(data)
 	}
@@ -136,22 +144,31 @@ func (f *keyFile) load() (keys Keys) {
 	case !errors.Is(err, fs.ErrNotExist):
 		f.log.Warn("The stored keys of a token issuer cannot be read", "file", f.path, "error", err)
 	}
-	return keys
+	return keys, confirmed
 }
 
-// update stores the result of a fetch, and logs the start and the end of an outage.
-func (f *keyFile) update(data []byte, err error) {
+// update stores the result of a fetch, and logs the start and the end of an outage. expired describes the
+// keys before that fetch.
+func (f *keyFile) update(data []byte, err error, expired bool) {
 	switch {
+	case err != nil && expired && !f.expired:
+		f.log.Error("The cached keys of a token issuer have expired: its tokens are refused", "error", err)
 	case err != nil && f.failing:
 	case err != nil && f.data == nil:
 		f.log.Error("The keys of a token issuer cannot be fetched: its tokens are refused", "error", err)
 	case err != nil:
-		f.log.Warn("The keys of a token issuer cannot be fetched: the cached keys stay in use", "error", err)
+		f.log.Warn("The keys of a token issuer cannot be fetched: the cached keys stay in use for a day", "error", err)
 	case f.failing || f.data == nil:
 		f.log.Info("The keys of a token issuer were fetched")
 	}
-	if f.failing = err != nil; f.failing || bytes.Equal(data, f.data) && !f.unsaved {
+	f.failing, f.expired = err != nil, err != nil && expired
+	if f.failing {
 		return
+	}
+	if bytes.Equal(data, f.data) && !f.unsaved {
+		if err := os.Chtimes(f.path, time.Time{}, time.Now()); err == nil { // otherwise the file is written again
+			return
+		}
 	}
 	f.data = data
 	if err = f.save(); err != nil && !f.unsaved {

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -73,6 +75,56 @@ func TestIssuerOutage(t *testing.T) {
 	expect(t, "after a reload", discovering(i, cache), valid, "")
 	expect(t, "after a restart", discovering(i, NewCache(dir, log)), valid, "")
 	expect(t, "on a new node", discovering(i, NewCache(t.TempDir(), log)), valid, "status 503")
+}
+
+// ageKeyFile dates the only key file of a directory back.
+func ageKeyFile(t *testing.T, dir string, age time.Duration) {
+	t.Helper()
+	names, err := filepath.Glob(filepath.Join(dir, "token-keys-*.json"))
+	if err != nil || len(names) != 1 {
+		t.Fatalf("the key files are %q (%v)", names, err)
+	}
+	if err := os.Chtimes(names[0], time.Time{}, time.Now().Add(-age)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestKeysExpireDuringAnOutage(t *testing.T) {
+	i := issuer.New(t)
+	var lines strings.Builder
+	v, login := discovering(i, NewCache(t.TempDir(), slog.New(slog.NewTextHandler(&lines, nil)))), Login{Token: i.Token("ann", nil)}
+	refresh(v, 0)
+	i.Down.Store(true)
+	confirmed := &v.Remote.set.Load().mu.confirmed
+	*confirmed = confirmed.Add(-24 * time.Hour)
+	refresh(v, 2)
+	expect(t, "23 hours after the fetch was due", v, login, "")
+	*confirmed = confirmed.Add(-2 * time.Hour)
+	expect(t, "25 hours after it", v, login, "have expired")
+	refresh(v, 4)
+	refresh(v, 6)
+	if n := strings.Count(lines.String(), "have expired"); n != 1 {
+		t.Errorf("the expiry is logged %d times, want once:\n%s", n, &lines)
+	}
+	i.Down.Store(false)
+	refresh(v, 8)
+	expect(t, "after the outage", v, login, "")
+}
+
+func TestRestartKeepsTheAgeOfTheKeys(t *testing.T) {
+	i, dir, log := issuer.New(t), t.TempDir(), slog.New(slog.DiscardHandler)
+	login := Login{Token: i.Token("ann", nil)}
+	refresh(discovering(i, NewCache(dir, log)), 0)
+	i.Down.Store(true)
+	for age, want := range map[time.Duration]string{23 * time.Hour: "", 26 * time.Hour: "have expired", -100 * time.Hour: "have expired"} {
+		ageKeyFile(t, dir, age)
+		expect(t, "at the age of "+age.String(), discovering(i, NewCache(dir, log)), login, want)
+	}
+	ageKeyFile(t, dir, 26*time.Hour)
+	i.Down.Store(false)
+	expect(t, "while the issuer answers", discovering(i, NewCache(dir, log)), login, "")
+	i.Down.Store(true)
+	expect(t, "after a fetch of the same keys", discovering(i, NewCache(dir, log)), login, "")
 }
 
 func TestLastKeyIsWithdrawn(t *testing.T) {

@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,12 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 )
+
+// outageTolerance is how long cached keys stay valid after their periodic fetch was due. A node that cannot reach
+// the issuer does not learn that a key was withdrawn.
+const outageTolerance = 24 * time.Hour
+
+var errKeysExpired = errors.New("the cached keys of the issuer have expired")
 
 // A Remote gives a Verifier the keys that an issuer publishes.
 type Remote struct {
@@ -27,7 +34,7 @@ func NewRemote(s Source) *Remote {
 // a new key, so verify requests a fetch and checks again.
 func (r *Remote) verify(signed *jwt.JSONWebToken, forRSA string, gone <-chan struct{}) error {
 	s := r.set.Load()
-	if keys, _ := s.current(); keys.verify(signed, forRSA) == nil {
+	if s.verify(signed, forRSA) == nil {
 		return nil
 	}
 	if done := s.demand(time.Now()); done != nil {
@@ -36,29 +43,25 @@ func (r *Remote) verify(signed *jwt.JSONWebToken, forRSA string, gone <-chan str
 		case <-gone:
 		}
 	}
-	keys, outage := s.current()
-	err := keys.verify(signed, forRSA)
-	if err != nil && outage != nil {
-		return fmt.Errorf("%w, and its keys cannot be fetched: %w", err, outage)
-	}
-	return err
+	return s.verify(signed, forRSA)
 }
 
-// A keySet holds the last keys that were fetched from one source. A failed fetch does not change them.
+// A keySet holds the last keys that were fetched from one source. A failed fetch does not change them, but they expire.
 type keySet struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	fetches sync.WaitGroup
-	fetched func(data []byte, err error) // called after each fetch, by one goroutine at a time; may be nil
+	fetched func(data []byte, err error, expired bool) // called after each fetch, by one goroutine at a time; may be nil
 
 	mu struct {
 		sync.Mutex
-		source   Source
-		keys     Keys
-		err      error         // result of the last fetch
-		running  chan struct{} // closed when the current fetch ends; nil if there is none
-		started  time.Time     // start of the last fetch
-		demanded time.Time     // start of the last fetch that a login caused
+		source    Source
+		keys      Keys
+		confirmed time.Time     // when a fetch last returned keys; wall time, which also passes while the machine is suspended
+		err       error         // result of the last fetch
+		running   chan struct{} // closed when the current fetch ends; nil if there is none
+		started   time.Time     // start of the last fetch
+		demanded  time.Time     // start of the last fetch that a login caused
 	}
 }
 
@@ -69,11 +72,25 @@ func newKeySet(source Source) *keySet {
 	return s
 }
 
-// current returns the keys, and the error of the last fetch.
-func (s *keySet) current() (Keys, error) {
+// verify checks a signature with the keys, unless they have expired.
+func (s *keySet) verify(signed *jwt.JSONWebToken, forRSA string) error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.keys, s.mu.err
+	keys, outage, expired := s.mu.keys, s.mu.err, s.expiredLocked()
+	s.mu.Unlock()
+	err := errKeysExpired
+	if !expired {
+		err = keys.verify(signed, forRSA)
+	}
+	if err != nil && outage != nil {
+		return fmt.Errorf("%w, and its keys cannot be fetched: %w", err, outage)
+	}
+	return err
+}
+
+// expiredLocked reports whether the set has keys that are too old. A time far in the future, which a wrong
+// clock has left, counts as old too.
+func (s *keySet) expiredLocked() bool {
+	return len(s.mu.keys) > 0 && time.Since(s.mu.confirmed).Abs() >= s.mu.source.Refresh+outageTolerance
 }
 
 // demand starts a fetch for a login, unless another login started one within Source.Retry. It
@@ -105,18 +122,18 @@ func (s *keySet) startLocked(now time.Time) {
 	if s.ctx.Err() != nil {
 		return
 	}
-	source, done := s.mu.source, make(chan struct{})
+	source, expired, done := s.mu.source, s.expiredLocked(), make(chan struct{})
 	s.mu.running, s.mu.started = done, now
 	s.fetches.Go(func() {
 		defer close(done)
 		keys, data, err := source.fetch(s.ctx)
 		if s.fetched != nil && s.ctx.Err() == nil {
-			s.fetched(data, err)
+			s.fetched(data, err, expired)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.mu.running, s.mu.err = nil, err; err == nil {
-			s.mu.keys = keys
+			s.mu.keys, s.mu.confirmed = keys, time.Now().Round(0)
 		}
 	})
 }
