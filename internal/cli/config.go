@@ -76,6 +76,9 @@ func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
 		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)
 	}
+	for _, note := range virtualTopicNotes(cfg) {
+		fmt.Fprintln(out, paint.colour(yellow, note))
+	}
 	if !quiet {
 		fmt.Fprintln(out, strings.Join(cfg.MemoryTable(), "\n"))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -48,6 +49,7 @@ means an anonymous client.
 		if err != nil {
 			return err
 		}
+		x.addVirtualTopic(cfg.Access, &cfg.Messaging.Virtual, args[0], d)
 		if *asJSON {
 			return printJSON(c.OutOrStdout(), x)
 		}
@@ -91,6 +93,18 @@ func explainRights(g *access.Guard, user string, d message.Destination) (*rights
 		x.Rights = append(x.Rights, right{r.right.String(), a.Allowed, a.By, r.uses})
 	}
 	return x, nil
+}
+
+// addVirtualTopic adds the permission for a topic that keeps the user from creating its consumer queue.
+func (x *rights) addVirtualTopic(g *access.Guard, virtual *policy.Virtual, user string, d message.Destination) {
+	if d.Kind != message.Queue {
+		return
+	}
+	id := g.Login.Find(user)
+	if topic := virtual.UncoveredTopic(g.Permissions, id, d.Name); topic != "" {
+		source := access.Destination{Kind: access.Topic, Name: topic}
+		x.Rights = append(x.Rights, right{Name: "read " + source.String(), From: g.Permissions.AskAll(id, access.Read, source).By, For: "create"})
+	}
 }
 
 // print writes the permissions as text.

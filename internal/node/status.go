@@ -80,6 +80,7 @@ func (n *Node) Status() console.Status {
 	}
 	s.Notes = append(s.Notes, n.memberNotes(&st)...)
 	s.Notes = append(s.Notes, n.expiryNotes()...)
+	s.Notes = append(s.Notes, n.exposedQueueNotes()...)
 	n.addIntegrity(&s, &st)
 	n.addPreference(&s, &st)
 	n.addSlowDisks(&s)

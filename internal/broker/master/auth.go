@@ -254,6 +254,9 @@ func (c *localConn) mayCreate(d message.Destination) error {
 		}
 		return c.master.registry.stored.explain(err)
 	}
+	if err == nil && d.Kind == message.Queue {
+		err = c.mayCollect(d.Name)
+	}
 	ofSession := d.Kind == message.Queue && session.IsQueue(d.Name)
 	if err == nil && ofSession && c.creator().outsider {
 		return c.mayAddToSession(session.ClientOf(d.Name), true)

@@ -154,6 +154,9 @@ func (dl *deadLetterRouter) destination(p *policy.DeadLetter, b *mailbox, from m
 	ms := dl.master
 	to, reg := ms.rules().confined(b.deadLetterDestination(p, from.Name)), &ms.registry
 	individual := to.Kind == message.Queue && to != sharedQueueOf(p)
+	if individual && dl.opensTopic(from, to) {
+		return sharedQueueOf(p)
+	}
 	if !individual || !reg.resources.halfOfDestinations() || reg.has(to) {
 		return to
 	}

@@ -55,6 +55,7 @@ type master struct {
 	trace       tracer
 	conns       connTable
 	deferred    deferredWork
+	exposure    exposureCache
 	handover    handoverProgress
 	detached    detached
 	wills       wills

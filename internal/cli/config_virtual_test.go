@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+func TestConfigCheckNamesEntriesForConsumerQueues(t *testing.T) {
+	const xml = `<broker><plugins>
+<simpleAuthenticationPlugin><users><authenticationUser username="sam" password="secret" groups="shop"/></users></simpleAuthenticationPlugin>
+<authorizationPlugin><map><authorizationMap><authorizationEntries>
+<authorizationEntry queue="Consumer.shop.>" read="shop" admin="shop"/>
+<authorizationEntry queue="Consumer.till.VirtualTopic.Orders" read="shop" admin="shop"/>
+</authorizationEntries></authorizationMap></map></authorizationPlugin></plugins></broker>`
+	file := filepath.Join(t.TempDir(), "activemq.xml")
+	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := configCheck(&out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
+		t.Fatal(err)
+	}
+	const want = "activemq.xml:4: sam can create the queues Consumer.shop.VirtualTopic.> only"
+	if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "Consumer.till") {
+		t.Errorf("got:\n%s\nwant only the note %q", got, want)
+	}
+}

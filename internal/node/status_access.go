@@ -1,0 +1,31 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/internal/broker"
+)
+
+// exposedQueueNotes names the queues through which a user can read a virtual topic without a grant.
+func (n *Node) exposedQueueNotes() []string {
+	const most = 20
+	n.mu.Lock()
+	b := n.mu.broker
+	n.mu.Unlock()
+	if b == nil {
+		return nil
+	}
+	queues := b.ExposedQueues()
+	if len(queues) == 0 {
+		return nil
+	}
+	var names []string
+	for _, name := range queues[:min(len(queues), most)] {
+		names = append(names, broker.Clip(name))
+	}
+	if len(queues) > most {
+		names = append(names, fmt.Sprintf("and %d more", len(queues)-most))
+	}
+	return []string{"a user may read these queues, but not their virtual topics: " + strings.Join(names, ", ") + "; grant read on the topics, or delete the queues"}
+}
