@@ -128,6 +128,11 @@ type keyFile struct {
 	unsaved bool   // the last write failed
 }
 
+// datedEnding ends a key file whose modification time is that of the last fetch. Release 0.4 wrote its file
+// only when the keys changed, so the time of such a file says nothing about them. ParseKeys ignores white space.
+const datedEnding = "\n\t\n"
+
+// load returns the stored keys and the time of their last fetch. Keys of an unknown age count as new, once.
 func (f *keyFile) load() (keys Keys, confirmed time.Time) {
 	var data []byte
 	info, err := os.Stat(f.path)
@@ -138,11 +143,16 @@ func (f *keyFile) load() (keys Keys, confirmed time.Time) {
 	if err == nil {
 		keys, err = ParseKeys(data)
 	}
-	switch {
-	case err == nil:
-		f.data = data
-	case !errors.Is(err, fs.ErrNotExist):
-		f.log.Warn("The stored keys of a token issuer cannot be read", "file", f.path, "error", err)
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			f.log.Warn("The stored keys of a token issuer cannot be read", "file", f.path, "error", err)
+		}
+		return nil, time.Time{}
+	}
+	var dated bool
+	if f.data, dated = bytes.CutSuffix(data, []byte(datedEnding)); !dated {
+		confirmed = time.Now().Round(0)
+		f.store()
 	}
 	return keys, confirmed
 }
@@ -171,7 +181,13 @@ func (f *keyFile) update(data []byte, err error, expired bool) {
 		}
 	}
 	f.data = data
-	if err = f.save(); err != nil && !f.unsaved {
+	f.store()
+}
+
+// store saves the keys in use, and logs the first of several failures.
+func (f *keyFile) store() {
+	err := f.save()
+	if err != nil && !f.unsaved {
 		if stale := os.Remove(f.path); !errors.Is(stale, fs.ErrNotExist) { // a restart must not revive withdrawn keys
 			err = errors.Join(err, stale)
 		}
@@ -187,7 +203,7 @@ func (f *keyFile) save() error {
 	if err != nil {
 		return err
 	}
-	_, err = out.Write(f.data)
+	_, err = out.WriteString(string(f.data) + datedEnding)
 	if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
 		return err
 	}

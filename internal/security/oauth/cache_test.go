@@ -127,6 +127,24 @@ func TestRestartKeepsTheAgeOfTheKeys(t *testing.T) {
 	expect(t, "after a fetch of the same keys", discovering(i, NewCache(dir, log)), login, "")
 }
 
+// Release 0.4 did not touch its key file while the keys stayed the same.
+func TestUpgradeDuringAnOutage(t *testing.T) {
+	i, dir, log := issuer.New(t), t.TempDir(), slog.New(slog.DiscardHandler)
+	login, v := Login{Token: i.Token("ann", nil)}, discovering(i, NewCache(dir, log))
+	_, fetched, err := v.Remote.source.fetch(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, fileName(&v.Remote.source, nil)), fetched, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ageKeyFile(t, dir, 90*24*time.Hour)
+	i.Down.Store(true)
+	expect(t, "after the upgrade", discovering(i, NewCache(dir, log)), login, "")
+	ageKeyFile(t, dir, 26*time.Hour)
+	expect(t, "a day later", discovering(i, NewCache(dir, log)), login, "have expired")
+}
+
 func TestLastKeyIsWithdrawn(t *testing.T) {
 	i, dir, log := issuer.New(t), t.TempDir(), slog.New(slog.DiscardHandler)
 	v, login := discovering(i, NewCache(dir, log)), Login{Token: i.Token("ann", nil)}
