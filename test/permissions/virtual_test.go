@@ -109,7 +109,7 @@ func TestDeadLetterCreatesNoExposedQueue(t *testing.T) {
 		p.ExpirePeriod = 10 * time.Millisecond
 		cfg.Policies.Default = &policy.Entry{Policy: p}
 	})
-	for source, dlq := range map[string]string{"VirtualTopic.pay": "ActiveMQ.DLQ", "VirtualTopic.news": "Consumer.dead.VirtualTopic.news"} {
+	for source, dlq := range map[string]string{"VirtualTopic.pay": "Consumer.dead.Quorate.Overflow", "VirtualTopic.news": "Consumer.dead.VirtualTopic.news"} {
 		f.post(message.Message{Destination: queue(source), Expiration: time.Now().UnixMilli() + 1})
 		f.await("the dead letter in "+dlq, func() bool { return len(f.messages(dlq)) == 1 })
 	}

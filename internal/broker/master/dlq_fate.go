@@ -155,7 +155,7 @@ func (dl *deadLetterRouter) destination(p *policy.DeadLetter, b *mailbox, from m
 	to, reg := ms.rules().confined(b.deadLetterDestination(p, from.Name)), &ms.registry
 	individual := to.Kind == message.Queue && to != sharedQueueOf(p)
 	if individual && dl.opensTopic(from, to) {
-		return sharedQueueOf(p)
+		return b.overflowDestination(p)
 	}
 	if !individual || !reg.resources.halfOfDestinations() || reg.has(to) {
 		return to
@@ -164,11 +164,16 @@ func (dl *deadLetterRouter) destination(p *policy.DeadLetter, b *mailbox, from m
 	limitsUsers := reg.resources.limit[resDestination].user != nil
 	uncharged := func() bool { return ms.rules().Policies.DeadLetterTo(from) || !reg.has(from) }
 	if perDurable || limitsUsers && uncharged() {
-		common := *p
-		common.PerDurable = false
-		return b.deadLetterDestination(&common, "Quorate.Overflow")
+		return b.overflowDestination(p)
 	}
 	return to
+}
+
+// overflowDestination returns the queue for the dead letters that cannot get their individual queue.
+func (b *mailbox) overflowDestination(p *policy.DeadLetter) message.Destination {
+	common := *p
+	common.PerDurable = false
+	return b.deadLetterDestination(&common, "Quorate.Overflow")
 }
 
 // deadLetterDestination returns the destination that p gives a dead letter of the mailbox. As in ActiveMQ, an

@@ -37,6 +37,10 @@ func TestUncoveredTopic(t *testing.T) {
 		{usual, "C.shop.V.Pay", "none", "C.shop.V.Pay", ""},
 		{usual, "C.shop.V.Pay", "none", "C.shop.V.*", "V.*"},
 		{usual, "C.*.V.>", "none", "C.shop.V.Pay", ""},
+		{usual, ">", ">", "C.id:AT_LEAST_ONCE.V.>", ""}, // the names of MQTT sessions
+		{usual, "C.>", "V.>", "C.id:AT_LEAST_ONCE.V..a.*", ""},
+		{usual, "C.>", "V.a.>", "C.id:AT_LEAST_ONCE.V.a.>", ""},
+		{usual, "C.>", "V.*.b", "C.id:AT_LEAST_ONCE.V.*.b", ""},
 		{VirtualTopic{Name: ">", Prefix: "C.*."}, "C.shop.>", "none", "C.shop.Pay", "Pay"},
 		{VirtualTopic{Name: "A.>,V.>", Prefix: "C.*."}, "C.shop.>", "A.>", "C.shop.>", "V.>"},
 		{VirtualTopic{Name: "V.>"}, ">", "none", "V.Pay", "V.Pay"},
