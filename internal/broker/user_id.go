@@ -20,13 +20,23 @@ func WithUserID(m *message.Message, user string) *message.Message {
 	return &o
 }
 
-// claimsUser reports whether a sender could use the property to pose as another user. Besides
-// JMSXUserID, that is true of an unnamed property with a list value. The message's encoding uses such
-// a property for the sections of an AMQP message, which contain a user-id.
-func claimsUser(p message.Property) bool {
-	if p.Name == "" {
-		_, list := p.Value.([]any)
-		return list
+// WithoutForgedSections returns m without the properties that its encoding would turn into AMQP sections.
+// The message is copied only if it changes.
+func WithoutForgedSections(m *message.Message) *message.Message {
+	if !slices.ContainsFunc(m.Properties, forgesSections) {
+		return m
 	}
-	return p.Name == PropUserID
+	o := *m
+	o.Properties = slices.DeleteFunc(slices.Clone(m.Properties), forgesSections)
+	return &o
+}
+
+// claimsUser reports whether a sender could use the property to pose as another user.
+func claimsUser(p message.Property) bool { return p.Name == PropUserID || forgesSections(p) }
+
+// forgesSections reports whether p is an unnamed property with a list value. The message's encoding uses
+// such a property for the sections of an AMQP message, which contain a user-id.
+func forgesSections(p message.Property) bool {
+	_, list := p.Value.([]any)
+	return list && p.Name == ""
 }

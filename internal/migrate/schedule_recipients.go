@@ -195,7 +195,7 @@ func (m *mover) headerHolds(text, owner, remedy string, fedBy func(wire.Destinat
 	return all
 }
 
-// namesUser reports whether the job may have a JMSXUserID, as a header or as a property. A move loses both.
+// namesUser reports whether the job may have a JMSXUserID, as a header or as a property. Its delivery after a move has neither.
 func (j *job) namesUser() bool {
 	return j.listed.UserID != "" || bytes.Contains(j.listed.Properties, []byte("JMSXUserID"))
 }

@@ -4,8 +4,11 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -121,5 +124,39 @@ func TestNothingFollowsDisconnect(t *testing.T) {
 	}
 	if f.Broker.HasClient(clientID) {
 		t.Error("the client id is still in use")
+	}
+}
+
+// A move must not change stored messages, but any client can choose the connection id of a migration.
+func TestMigrationKeepsTheUserProperty(t *testing.T) {
+	for _, c := range []struct {
+		name                   string
+		admin, userIDs, isKept bool
+	}{
+		{"administrator", true, false, true},
+		{"administrator with populateJMSXUserID", true, true, false},
+		{"user who may write everywhere", false, false, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f, g, public := newFixture(t, "public", func(cfg *master.Config) { cfg.UserIDs = c.userIDs }), guardWith("public"), []string{"public"}
+			pattern := "moved"
+			if c.admin {
+				pattern = ">"
+			}
+			for _, kind := range []access.Kind{access.Queue, access.Topic} {
+				g.Permissions.Entries = append(g.Permissions.Entries,
+					access.Entry{Kind: kind, Pattern: ">", Read: public, Write: public}, access.Entry{Kind: kind, Pattern: pattern, Admin: public})
+			}
+			f.guard.Store(g)
+			conn, err := f.Broker.Connect(broker.ConnInfo{ID: broker.MigrationConnPrefix + "1", User: "ann", Password: password}, solo.Idle{})
+			f.must(err)
+			defer conn.Close()
+			m, stored := &message.Message{ID: "1", Destination: queue("moved"), Persistent: true}, make(chan error, 1)
+			f.must(conn.Send(m.With("JMSXUserID", "bob"), nil, func(err error) { stored <- err }))
+			f.must(<-stored)
+			if claim, isKept := f.messages("moved")[0].Property("JMSXUserID"); isKept != c.isKept {
+				t.Errorf("the stored message has JMSXUserID=%v", claim)
+			}
+		})
 	}
 }

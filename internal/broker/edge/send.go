@@ -36,7 +36,7 @@ func (c *line) send(q *request, m *message.Message, tx *transaction, done func(e
 		return err
 	}
 	ec, e := c.ec, c.ec.e
-	m = broker.WithUserID(m, m.UserID) // after the relay's encoding, the master could not recognize forged AMQP sections
+	m = broker.WithoutForgedSections(m) // after the relay's encoding, the master could not recognize them
 	q.Message, q.done, q.bytes = m, done, m.Size()+sendOverhead
 	isRequest := q.Sub == 0 && e.isRequest(m)
 	isLarge := q.bytes > lineWindow // the protocol holds the memory of a large message only during this call

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -21,7 +22,24 @@ func (c *localConn) withoutForgeries(m *message.Message) *message.Message {
 	if c.Info().Protocol == internalProtocol {
 		return broker.WithUserID(m, m.UserID)
 	}
+	if c.keepsUserProperty(m) {
+		return broker.WithoutForgedSections(m)
+	}
 	return broker.WithUserID(m, c.assignedUserID())
+}
+
+// keepsUserProperty reports whether an administrator moves m, whose property JMSXUserID is part of the stored
+// data. A resumed move recognizes its scheduled messages by their properties. With Config.UserIDs, consumers
+// trust every JMSXUserID, so none is kept.
+func (c *localConn) keepsUserProperty(m *message.Message) bool {
+	if c.master.cfg.UserIDs || !c.migrates() {
+		return false
+	}
+	if _, has := m.Property(broker.PropUserID); !has || m.UserID != "" {
+		return false
+	}
+	// mayMigrate would admit every user who may write to all queues.
+	return c.mayAll(access.Create, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
 }
 
 // assignedUserID returns the JMSXUserID of the connection's messages. A bridge or a migration cannot

@@ -117,7 +117,7 @@ func header(m *message.Message, name string) (v any, known bool) {
 	case "JMSExpiration":
 		return &m.Expiration, true
 	case "JMSXUserID":
-		return textOrNil(&m.UserID), m.UserID != "" // a message that release 0.4 stored can have a property instead
+		return textOrNil(&m.UserID), m.UserID != "" // a migrated message, or one that release 0.4 stored, can have a property instead
 	case "JMSXProducerTXID":
 		if w := m.Wire; w != nil && w.Transaction != (message.Transaction{}) {
 			text := transactionText(&w.Transaction)
