@@ -70,7 +70,11 @@ func appendArbitraryMap(r *rand.Rand, b []byte, depth int) []byte {
 		if i > 0 { // the first name may be empty
 			name = fmt.Append(name, i)
 		}
-		b = appendArbitraryValue(r, appendShortText(b, name), depth)
+		value := appendArbitraryValue(r, nil, depth)
+		if isList := value[0] == 12; isList && depth == 0 && len(name) == 0 {
+			name = []byte("list") // the broker removes an unnamed list, which could forge an AMQP user-id
+		}
+		b = append(appendShortText(b, name), value...)
 	}
 	return b
 }
