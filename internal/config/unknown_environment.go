@@ -36,14 +36,16 @@ var restrictingProperties = strings.Fields(`java.security.auth.login.config java
 // unknownVariables reports the variables that are meant for the broker and have no effect. It runs
 // last, because a variable that the configuration refers to has an effect.
 func (l *loader) unknownVariables() {
-	known := map[string]bool{FileVariable: true} // by name: whether the variable restricts access
+	// The function of a variable reports whether it restricts access. That takes long, and is rarely needed.
+	always := func() bool { return true }
+	known := map[string]func() bool{FileVariable: always}
 	for _, k := range keys {
 		if k.Env != "" {
-			known[k.Env] = k.restrictsAccess()
+			known[k.Env] = k.restrictsAccess
 		}
 	}
 	for _, v := range []loginVariables{connectionLogin, webLogin, webAdminLogin, jmxLogin} {
-		known[v.user], known[v.password] = true, true
+		known[v.user], known[v.password] = always, always
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.variables)) {
 		if _, isKnown := known[name]; !isKnown && !l.usesVariable(name) {
@@ -82,7 +84,7 @@ func hasPlaceholder(e *element, name string) bool {
 		slices.ContainsFunc(e.children, func(child *element) bool { return hasPlaceholder(child, name) })
 }
 
-func (l *loader) unknownVariable(name string, known map[string]bool) {
+func (l *loader) unknownVariable(name string, known map[string]func() bool) {
 	upper := strings.Replace(strings.ToUpper(name), "ACTIVE_MQ", "ACTIVEMQ", 1)
 	prefix, rest, _ := strings.Cut(upper, "_")
 	program := misspelt(prefix, []string{"QUORATE", "ACTIVEMQ", "AMQ"})
@@ -106,7 +108,8 @@ func (l *loader) unknownVariable(name string, known map[string]bool) {
 	case meant != "":
 		f.Reason += "; did you mean " + program + "_" + meant + "?"
 	}
-	switch restriction := suggestsRestriction(rest) || known[program+"_"+misspelt(rest, names)]; {
+	meantRestricts := known[program+"_"+misspelt(rest, names)]
+	switch restriction := suggestsRestriction(rest) || meantRestricts != nil && meantRestricts(); {
 	case restriction && l.variables[name] != "":
 		f.refuseRestriction()
 	case !wrongCase && !strings.HasPrefix(name, envPrefix): // ActiveMQ's scripts and images have many other variables
