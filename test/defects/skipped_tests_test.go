@@ -1,6 +1,7 @@
 package defects
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -20,6 +21,8 @@ func noTestIsDisabled(s *fixture) {
 	tests := 0
 	s.must(filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
+		case errors.Is(err, fs.ErrNotExist): // a test of another package has removed its directory
+			return nil
 		case err != nil:
 			return err
 		case d.IsDir() && (d.Name() == "node_modules" || strings.HasPrefix(d.Name(), ".") && path != root):

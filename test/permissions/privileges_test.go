@@ -1,6 +1,7 @@
 package permissions
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -29,6 +30,8 @@ func TestPrivilegesAreListed(t *testing.T) {
 	found := map[string]bool{}
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
+		case errors.Is(err, fs.ErrNotExist): // a test of another package has removed its directory
+			return nil
 		case err != nil:
 			return err
 		case d.IsDir() && path != root && (d.Name()[0] == '.' || slices.Contains([]string{"test", "testkit", "testdata", "bench"}, d.Name())):
