@@ -9,6 +9,7 @@
  *     Begin    loop.serveAlone
  *     Heed     Node.Fence, whose result is durable
  *     Elect    two former members elect a leader, unless they see the successor (loop.seekingSuccessor)
+ *     Pose     a stranger claims to be a successor or a former member, but cannot prove the secret in the seat table
  *
  * The operator may be mistaken: the former cluster may still be serving when the store is chosen.
  *
@@ -18,7 +19,8 @@
  * record fences the former members instead.
  *
  * Properties: one cluster never has two histories, and two histories are never served at once. The abandoned history
- * is never served after the new one has been.
+ * is never served after the new one has been. No node is fenced without a successor, and only a former member keeps
+ * the recovered node from serving.
  */
 #define N      3
 #define FORMER 1
@@ -31,6 +33,7 @@ bool givenup[N];               /* durable */
 bool recovered;                /* an operator has started the only recovery */
 byte kept;                     /* the node that the operator chose */
 bool old_serves, new_serves;
+bool stranger;                 /* a stranger is connected to every node */
 bool begun;                    /* the new cluster has served: durable */
 
 #define me          _pid
@@ -41,15 +44,20 @@ bool begun;                    /* the new cluster has served: durable */
 #define successor   (begun && up[kept])
 #define meet(a, b)  (home[a] && home[a] == home[b] && history[a] != history[b] && up[a] && up[b])
 
-#ifdef NOBODY_HEEDS
+#if defined(NOBODY_HEEDS) || defined(SECRET_NOT_INHERITED)
 #define heeded      false
+#elif defined(FENCE_WITHOUT_SECRET)
+#define heeded      (successor || stranger)
 #else
 #define heeded      successor
 #endif
-#ifdef SERVE_BESIDE_FORMER
+#define alone       (begun || !former(other(1)) && !former(other(2)))
+#if defined(SERVE_BESIDE_FORMER)
 #define clear       true
+#elif defined(WAIT_WITHOUT_SECRET)
+#define clear       (alone && (begun || !stranger))
 #else
-#define clear       (begun || !former(other(1)) && !former(other(2)))
+#define clear       alone
 #endif
 #ifdef SUCCESSOR_AWAY
 #define free        true
@@ -79,7 +87,10 @@ active [N] proctype node() {
 #endif
 		printf("a person takes the store of %d\n", me) }
 	:: d_step { recovered && me == kept && up[me] && !new_serves && clear -> new_serves = true; begun = true; printf("%d serves alone\n", me); look() }
-	:: d_step { up[me] && home[me] == FORMER && history[me] == FORMER && heeded && !givenup[me] -> givenup[me] = true; printf("%d gives up\n", me) }
+	:: d_step { up[me] && home[me] == FORMER && history[me] == FORMER && heeded && !givenup[me] -> givenup[me] = true; printf("%d gives up\n", me);
+		assert(begun) }
+	:: d_step { !stranger -> stranger = true; printf("a stranger poses as a relative\n") }
+	:: d_step { recovered && me == kept && up[me] && alone -> assert(clear) }
 	:: d_step { givenup[me] && !up[me] -> home[me] = 0; history[me] = 0; givenup[me] = false; printf("%d is emptied by a person\n", me) }
 	:: d_step { up[me] && !home[me] && new_serves -> home[me] = home[kept]; history[me] = NEW; printf("%d is fed\n", me); look() }
 	od
