@@ -281,7 +281,7 @@ func (n *Node) open() error {
 		Token: replicationToken(s), Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Streams: n.streamHandlers(), Machine: n.store, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,
-		Limits: replicaLimits(n.cfg), Gossip: n.model.HistoryExchange(), Reads: store.FormatLevel, MinReads: store.FormatLevel,
+		Limits: replicaLimits(n.cfg), Gossip: n.model.HistoryExchange(), Reads: store.FormatLevel, MinReads: store.PreviousLevel, Level: n.store.Level,
 		Suspect: func() { n.repair.suspect.Store(true) },
 	})
 	if err != nil {

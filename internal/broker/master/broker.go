@@ -61,6 +61,10 @@ type Config struct {
 	// OperatorRefresher is access.Guard.Refresher for such a record. nil means that Access has all console users.
 	OperatorRefresher func(record string) func(context.Context) (string, error)
 
+	// MembersUpgraded reports whether every member of the cluster is known to read store.FormatLevel. nil means that
+	// there are no other members.
+	MembersUpgraded func() bool
+
 	Destinations    []message.Destination // queues and topics that Start creates
 	Virtual         policy.Virtual
 	SelectorCache   SelectorCache
@@ -129,6 +133,9 @@ func (cfg Config) withDefaults() Config {
 	cfg.Limits = cfg.Limits.withDefaults()
 	if cfg.Leased == nil {
 		cfg.Leased = func() bool { return true }
+	}
+	if cfg.MembersUpgraded == nil {
+		cfg.MembersUpgraded = func() bool { return true }
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -223,6 +230,22 @@ func (b *Broker) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, 
 	return b.host.Connect(ms.ctx, info, out, ms.conns.connectDirect)
 }
 
+// SetRecord sets a cluster record, or deletes it if value is empty, and waits until this node has applied the
+// change. Every node reads it with store.Store.Record. Before AwaitLevel has succeeded, the error is store.ErrLevel.
+func (b *Broker) SetRecord(ctx context.Context, name, value string) error {
+	ms := b.current()
+	if ms == nil {
+		return broker.NotServing()
+	}
+	var batch store.Batch
+	batch.SetRecord(name, value)
+	_, err := ms.proposeAndWait(ctx, "set the cluster record "+name, &batch, nil)
+	return err
+}
+
+// Record returns the value of a cluster record, or "".
+func (b *Broker) Record(name string) string { return b.cfg.Store.Record(name) }
+
 // A Writer proposes batches of operations. done is called once for each batch, in the order of the
 // proposals, on the goroutine that applies the log. It must return quickly.
 type Writer interface {
@@ -267,12 +290,13 @@ type KeyReader interface {
 	HasVariant(producer string, sequence uint64, id string) bool
 }
 
-// A LogState reports the last applied entry, the last two term records and the format level of the log.
+// A LogState reports the last applied entry, the last two term records, the format level and the cluster records.
 type LogState interface {
 	Applied() (index wal.Index, term uint64, membership []byte)
 	TermIndex() wal.Index
 	PreviousTermIndex() wal.Index
 	Level() uint64
+	Record(name string) string
 }
 
 // Store is the broker's interface to the durable state. store.Store documents the methods.

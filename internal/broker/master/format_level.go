@@ -8,11 +8,14 @@ import (
 )
 
 // A formatUpgrade brings a store of an earlier release to store.FormatLevel.
-type formatUpgrade struct{ master *master }
+type formatUpgrade struct {
+	master *master
+	raised chan struct{} // closed when the log has store.FormatLevel
+}
 
-// raiseLevel logs store.FormatLevel, unless the log has it. It is the first step of a term, so
-// all other code may use every format. No member is asked, because a node that cannot read that level
-// is refused as a peer.
+// raiseLevel is the first step of a term. It logs store.FormatLevel if all members can read it. In any
+// case it logs store.PreviousLevel, unless the log has it, so all other code may use the formats of that
+// level. A node that cannot read them is refused as a peer.
 //
 // Below that level, a master may have served without knowing handovers or the markers of backfills.
 // Such a record is reliable only if it is from the previous term. The same batch deletes the others,
@@ -20,11 +23,12 @@ type formatUpgrade struct{ master *master }
 func (u *formatUpgrade) raiseLevel() error {
 	ms := u.master
 	st := ms.cfg.Store
-	if st.Level() >= store.FormatLevel {
-		return nil
+	u.raised = make(chan struct{})
+	if st.Level() >= store.PreviousLevel {
+		return u.raiseIfUpgraded()
 	}
 	var b store.Batch
-	b.Level(store.FormatLevel)
+	b.Level(store.PreviousLevel)
 	for _, q := range st.Queues() {
 		switch {
 		case isHandoverQueue(&q) && !u.beganInPreviousTerm(q.ID):
@@ -37,8 +41,10 @@ func (u *formatUpgrade) raiseLevel() error {
 			b.DeleteQueue(q.ID)
 		}
 	}
-	_, err := ms.proposeAndWait(ms.ctx, "raise the format level", &b, nil)
-	return err
+	if _, err := ms.proposeAndWait(ms.ctx, raiseOp, &b, nil); err != nil {
+		return err
+	}
+	return u.raiseIfUpgraded()
 }
 
 // beganInPreviousTerm reports whether the first message of a queue is known to be from the previous term.
@@ -52,7 +58,7 @@ func (u *formatUpgrade) beganInPreviousTerm(q store.QueueID) bool {
 }
 
 // finishJobRestore schedules the messages in the queue removedJobs. Only a store from below
-// store.FormatLevel has any, because a removed job was then restored like a message. The work can
+// store.PreviousLevel has any, because a removed job was then restored like a message. The work can
 // need disk space and outlast a term, so it runs in the background of each master.
 func (u *formatUpgrade) finishJobRestore() {
 	ms := u.master

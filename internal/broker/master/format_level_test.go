@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// A lowLevelStore has a log from below store.FormatLevel.
+// A lowLevelStore has a log from below store.PreviousLevel.
 type lowLevelStore struct{ Store }
 
-func (lowLevelStore) Level() uint64 { return store.FormatLevel - 1 }
+func (lowLevelStore) Level() uint64 { return store.PreviousLevel - 1 }
 
 // A refusingStore refuses all proposals, as after the loss of leadership.
 type refusingStore struct{ Store }

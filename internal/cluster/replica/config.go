@@ -131,6 +131,8 @@ type Config struct {
 	// Reads is the highest format level that Machine can read, which this node reports to the others.
 	// A peer that reports less than MinReads is refused.
 	Reads, MinReads uint64
+	// Level returns the format level that the log has recorded. A peer that reports less is refused too. It may be nil.
+	Level func() uint64
 
 	// Suspect is called when a snapshot has failed in a way that damaged files of the Machine would
 	// explain. It must not block, and may be nil.

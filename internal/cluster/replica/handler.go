@@ -167,7 +167,7 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 		r, err := decodeReport(payload)
 		hasLevel := err == nil || errors.Is(err, errShortReport)
 		switch {
-		case hasLevel && r.Reads < n.cfg.MinReads:
+		case hasLevel && n.isOutdated(r.Reads):
 			n.refuseOutdated(peer, r.Reads)
 		case err != nil:
 			n.log.Warn("Dropped an invalid status report", "peer", idText(peer), "error", err)

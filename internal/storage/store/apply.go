@@ -121,6 +121,9 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 	case opLevel:
 		s.mu.level = max(s.mu.level, o.n)
 		return Outcome{Index: at}
+	case opSetRecord:
+		s.mu.records = s.mu.records.with(string(o.name), string(o.body))
+		return Outcome{Index: at}
 	}
 	panic("store: decoded operation of an unknown type")
 }

@@ -66,7 +66,7 @@ func (b *Batch) Size() int { return b.bytes }
 
 // begin starts an operation whose payload has n bytes.
 func (b *Batch) begin(t opType, n int) {
-	b.unstageable = b.unstageable || t == opTermRecord || t == opLimits || t == opLimitIDs || t == opLevel || t == opBin || t >= opPrepare && t <= opForgetBranch
+	b.unstageable = b.unstageable || !t.stageable()
 	b.version = max(b.version, t.since())
 	if b.buf == nil {
 		b.allocate(6 + n)
@@ -377,6 +377,9 @@ func (b *Batch) LimitIDs(ids uint64) {
 // The change is irreversible, so every member must be able to read that level.
 func (b *Batch) Level(level uint64) {
 	b.raisesLevel = true
+	if level >= recordsVersion { // an earlier release stops here, and so cannot ignore what follows
+		b.version = max(b.version, recordsVersion)
+	}
 	b.begin(opLevel, uvarintLen(level))
 	b.uvarint(level)
 	b.end()

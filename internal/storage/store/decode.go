@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/internal/base/varint"
 )
@@ -96,8 +97,8 @@ func decodeBatch(ops []op, batch []byte) ([]op, error) {
 	if !r.Bad && magic != batchMagic {
 		return ops, fmt.Errorf("batch: %w: magic %#x", ErrMalformed, magic)
 	}
-	if !r.Bad && (version == 0 || version > branchVersion && version != wideVersion) {
-		return ops, fmt.Errorf("batch: %w: version %d, this release supports 1 to %d and %d", ErrVersion, version, branchVersion, wideVersion)
+	if !r.Bad && !slices.Contains(batchVersions, version) {
+		return ops, fmt.Errorf("batch: %w: version %d, this release supports %d", ErrVersion, version, batchVersions)
 	}
 	n := r.Uvarint()
 	if n > uint64(len(r.B)/2) {
@@ -165,7 +166,7 @@ func (o *op) decode(r *reader, nested bool) error {
 		o.queue, o.on = QueueID(r.Uvarint()), r.bool()
 	case opSchedule, opFire, opUnschedule:
 		o.decodeJob(r)
-	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel,
+	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord,
 		opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch, opBin:
 		if nested {
 			return fmt.Errorf("%w: not allowed within a transaction", ErrMalformed)
@@ -205,6 +206,8 @@ func (o *op) decodeControl(r *reader) error {
 		o.n = r.Uvarint()
 	case opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
 		o.decodeBranch(r)
+	case opSetRecord:
+		o.name, o.body = r.bytes(MaxRecordName), r.bytes(MaxRecord)
 	case opBin:
 		o.decodeBin(r)
 	}

@@ -122,6 +122,9 @@ func (d *digester) run() error {
 			}
 		}
 	}
+	if st.level >= recordsVersion {
+		d.bytes(st.records.append(nil))
+	}
 	for _, id := range slices.Sorted(maps.Keys(st.queues)) {
 		if err := d.queue(st.queues[id]); err != nil {
 			return fmt.Errorf("queue %d: %w", id, err)

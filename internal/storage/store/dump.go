@@ -35,8 +35,8 @@ func describe(k, v []byte) string {
 		if err != nil {
 			return bad(err)
 		}
-		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, term record %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, format level %d, %d branches completed",
-			m.applied, m.term, len(m.membership), m.leaderTerm, m.lastQueue, m.limit, m.jobs.jobs, m.jobs.lastJob, m.jobs.jobBytes, m.ids.first, m.ids.next, m.ids.limit, m.level, m.branchOutcomes)
+		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, term record %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, format level %d, %d branches completed, cluster records %q",
+			m.applied, m.term, len(m.membership), m.leaderTerm, m.lastQueue, m.limit, m.jobs.jobs, m.jobs.lastJob, m.jobs.jobBytes, m.ids.first, m.ids.next, m.ids.limit, m.level, m.branchOutcomes, m.records.names())
 	case k[0] == keyAhead:
 		q, err := decodeAhead(v)
 		if err != nil {

@@ -25,6 +25,7 @@ func FuzzBatch(f *testing.F) {
 	b.Enqueue(Enqueue{Targets: []Target{{1, 2}}, Header: []byte("h"), Body: []byte("body"), ID: "id"})
 	b.LimitIDs(5)
 	b.Level(3)
+	b.SetRecord("name", "value")
 	b.Schedule(Schedule{Due: 9, Spec: []byte("s"), Header: []byte("h"), Body: []byte("body"), Producer: "p", Sequence: 4})
 	b.Fire(Fire{Job: 1, Due: 9, Targets: []Target{{1, 2}}, Header: []byte("h2"), Next: 10, Spec: []byte("s2")})
 	b.Unschedule(1)
@@ -103,6 +104,8 @@ func FuzzRecords(f *testing.F) {
 	m3.level = 3
 	m4 := m3
 	m4.retained = true
+	f.Add(m4.append(nil))
+	m4.level, m4.records = recordsVersion, clusterRecords{"a": "1", "b": "2"}
 	f.Add(m4.append(nil))
 	for _, b := range [][]byte{sj.append(nil), j.append(nil), appendJobDue(nil, 5), q2.append(nil), m2.append(nil), m3.append(nil), e.append(nil), m.append(nil), q.append(nil), w.append(nil), u.append(nil), so.append(nil),
 		appendAhead(nil, []QueueID{1, 2}), (&stageHead{pieces: 1, ops: 2}).append(nil), (&stageHead{1, 2, true, Xid{1, "g", "b"}, 5}).append(nil),

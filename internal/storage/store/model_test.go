@@ -26,6 +26,7 @@ type model struct {
 	idLimit        int
 	jobs           map[JobID]*modelJob
 	branchOutcomes []Branch // completed branches, in order
+	records        map[string]string
 }
 
 type modelJob struct {
@@ -189,6 +190,11 @@ func (m *model) one(at wal.Index, o modelOp) Outcome {
 	case opRollbackBranch, opForgetBranch:
 		return m.endBranch(at, &o.op)
 	case opLevel:
+	case opSetRecord:
+		if m.records == nil {
+			m.records = map[string]string{}
+		}
+		m.records[string(o.name)] = string(o.body)
 	case opTermRecord:
 		m.leaderTerm = at
 		maps.DeleteFunc(m.stages, func(_ opaqueID, st *modelStage) bool { return st.branch == nil })
@@ -390,6 +396,11 @@ func (m *model) check(s *Store) error {
 	}
 	if n := s.Usage().IDs; n != len(m.ids) {
 		return fmt.Errorf("%d ids are remembered, %d expected", n, len(m.ids))
+	}
+	for name, want := range m.records {
+		if got := s.Record(name); got != want {
+			return fmt.Errorf("cluster record %s is %q, want %q", name, got, want)
+		}
 	}
 	if err := m.checkBranches(s); err != nil {
 		return err

@@ -40,6 +40,8 @@ const (
 
 	opTargets opType = 36 // targets, which precede those of the next operation; only staged, and without an outcome
 
+	opSetRecord opType = 37 // name, value; an empty value deletes the cluster record
+
 	// The following values are reserved. They all belong to version 3, so that a cluster raises its
 	// format level only once:
 	//
@@ -62,13 +64,15 @@ var opNames = [...]string{
 	opTermRecord: "reign", opLimits: "limits", opPause: "pause", opDeleteIdle: "delete-idle-queue",
 	opSchedule: "schedule", opFire: "fire", opUnschedule: "unschedule",
 	opBin: "bin", opShift: "shift", opTargets: "targets",
-	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level",
+	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record",
 	opPrepare: "prepare", opCommitBranch: "commit-branch", opRollbackBranch: "rollback-branch", opForgetBranch: "forget-branch",
 }
 
 // since returns the batch version that introduced the operation.
 func (t opType) since() byte {
 	switch {
+	case t == opSetRecord:
+		return recordsVersion
 	case t == opTargets:
 		return wideVersion
 	case t >= opPrepare && t < opOnce, t >= opLevel:
@@ -79,19 +83,34 @@ func (t opType) since() byte {
 	return 1
 }
 
+// stageable reports whether a batch with the operation can be staged.
+func (t opType) stageable() bool {
+	switch t {
+	case opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opBin, opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
+		return false
+	}
+	return true
+}
+
 const batchMagic = 0xB7
 
 // FormatLevel is the format level of this release. One ordered number gates all formats that nodes
 // share: operations, stored messages, snapshots and the calls between nodes. A node reports it to its
 // peers, and the master records it in the log; see Batch.Level.
-const FormatLevel = 7
+const FormatLevel = 8
+
+// PreviousLevel is the format level of the previous release, which is the lowest that a peer may have.
+const PreviousLevel = 7
 
 // The versions of a batch. Each is the format level that its operations need.
 const (
-	baseVersion   = 2 // needs no Level operation
-	branchVersion = 3 // XA branches and the bin
-	wideVersion   = 7 // a message for more than MaxTargets queues
+	baseVersion    = 2 // needs no Level operation
+	branchVersion  = 3 // XA branches and the bin
+	wideVersion    = 7 // a message for more than MaxTargets queues
+	recordsVersion = 8 // cluster records
 )
+
+var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion}
 
 // Limits of the format. They keep a log entry within 1 MiB.
 const (
@@ -125,13 +144,13 @@ type op struct {
 	queue    QueueID
 	pos      Pos
 	to       Target
-	name     []byte // create: name; enqueue, schedule: producer
+	name     []byte // create, set-record: name; enqueue, schedule: producer
 	sub      *Subscription
 	targets  []byte // enqueue, fire: encoded and validated targets
 	ntargets int
 	sequence uint64
 	header   []byte
-	body     []byte // enqueue, schedule: the inline body; part: the bytes; stage: the nested operations
+	body     []byte // enqueue, schedule: the inline body; part: the bytes; stage: the nested operations; set-record: the value
 	at       int    // offset of body[0] in the batch
 	upload   bool   // enqueue, schedule: the body is the upload named by id
 	id       opaqueID

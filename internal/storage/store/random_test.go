@@ -50,7 +50,7 @@ type randomRun struct {
 func (x *randomRun) steps(n int) {
 	x.g = generator{r: x.r, m: x.log.model}
 	var raise Batch
-	raise.Level(branchVersion)
+	raise.Level(FormatLevel)
 	x.log.store.Propose(&raise, func(_ Result, err error) {
 		if err != nil {
 			x.t.Fatal(err)
@@ -80,6 +80,14 @@ func (x *randomRun) steps(n int) {
 
 func (x *randomRun) step() {
 	switch k := x.r.IntN(100); {
+	case k < 3:
+		var b Batch
+		b.SetRecord(string(rune('a'+x.r.IntN(3))), strings.Repeat("v", x.r.IntN(3)))
+		x.log.store.Propose(&b, func(_ Result, err error) {
+			if err != nil {
+				x.t.Fatal(err)
+			}
+		})
 	case k < 70:
 		x.log.store.Propose(x.g.batch(), func(_ Result, err error) {
 			if err != nil {

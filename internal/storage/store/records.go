@@ -83,8 +83,9 @@ type metaRecord struct {
 	ids            idCounters
 	level          uint64
 	branchOutcomes uint64 // serial number of the next branch outcome
-	retained       bool   // some bodies are in retained log segments
-	holes          bool   // see index.markHoles
+	records        clusterRecords
+	retained       bool // some bodies are in retained log segments
+	holes          bool // see index.markHoles
 }
 
 // jobCounters holds the totals over all jobs.
@@ -98,7 +99,8 @@ type jobCounters struct {
 // once they differ from their defaults. Version 3 adds the format level and the number of
 // completed branches, and is written once either is nonzero. Version 4 has the same fields. It is
 // written while log segments are retained, so that a reader without them rejects the index. Version 5 does
-// the same while the index has holes.
+// the same while the index has holes. Version 6 is written from format level 8. It adds these two
+// conditions as flags, and the cluster records.
 func (m *metaRecord) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if m.jobs.lastJob != 0 || m.ids != (idCounters{limit: defaultSentIDs}) {
@@ -112,6 +114,9 @@ func (m *metaRecord) append(b []byte) []byte {
 	}
 	if m.holes {
 		version = 5
+	}
+	if m.level >= recordsVersion {
+		version = 6
 	}
 	b = append(b, version)
 	for _, v := range []uint64{uint64(m.applied), m.term, uint64(m.leaderTerm.index), m.leaderTerm.term, m.leaderTerm.node,
@@ -127,12 +132,15 @@ func (m *metaRecord) append(b []byte) []byte {
 	if version >= 3 {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, m.level), m.branchOutcomes)
 	}
+	if version >= 6 {
+		b = m.records.append(append(b, bit(m.retained), bit(m.holes)))
+	}
 	return b
 }
 
 func decodeMeta(b []byte) (metaRecord, error) {
 	r := newReader(b)
-	version := r.versionUpTo(5)
+	version := r.versionUpTo(6)
 	m := metaRecord{retained: version == 4, holes: version == 5, applied: wal.Index(r.Uvarint()), term: r.Uvarint(), ids: idCounters{limit: defaultSentIDs}}
 	m.leaderTerm = termRecord{wal.Index(r.Uvarint()), r.Uvarint(), r.Uvarint(), int64(r.Uvarint())}
 	m.lastQueue, m.clock, m.limit = QueueID(r.Uvarint()), r.Uvarint(), r.Uvarint()
@@ -145,6 +153,9 @@ func decodeMeta(b []byte) (metaRecord, error) {
 	}
 	if version >= 3 {
 		m.level, m.branchOutcomes = r.Uvarint(), r.Uvarint()
+	}
+	if version >= 6 {
+		m.retained, m.holes, m.records = r.bool(), r.bool(), r.clusterRecords()
 	}
 	return m, r.end()
 }

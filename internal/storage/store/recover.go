@@ -62,6 +62,7 @@ func readMeta(r indexReader, st *state) error {
 	st.jobCounters = m.jobs
 	st.sentIDs.idCounters = m.ids
 	st.level, st.branchOutcomes.next = m.level, m.branchOutcomes
+	st.records = m.records
 	return nil
 }
 

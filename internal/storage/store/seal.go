@@ -136,7 +136,7 @@ func (s *Store) sealLocked() *sealed {
 	sl := &sealed{gen: g, uploads: g.uploads, meta: metaRecord{
 		applied: st.applied, term: st.term, membership: st.membership, leaderTerm: st.leaderTerm,
 		lastQueue: st.lastQueue, clock: st.producers.clock, limit: st.producers.limit, jobs: st.jobCounters, ids: st.sentIDs.idCounters,
-		level: st.level, branchOutcomes: st.branchOutcomes.next,
+		level: st.level, branchOutcomes: st.branchOutcomes.next, records: st.records,
 	}}
 	sl.queues = make([]sealedQueue, len(g.deltas))
 	for i, d := range g.deltas {

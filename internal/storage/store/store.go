@@ -98,6 +98,7 @@ type state struct {
 	jobCounters
 	sentIDs sentIDs
 	level   uint64 // format level set by Level operations, or 0
+	records clusterRecords
 
 	branches       map[Xid]*stage // the staged transactions that are prepared
 	preparedOps    int            // total number of their operations

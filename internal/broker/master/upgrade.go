@@ -1,0 +1,85 @@
+package master
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+const (
+	raiseOp     = "raise the format level"
+	raisePeriod = 100 * time.Millisecond // time between two checks whether all members are upgraded
+)
+
+// raiseIfUpgraded logs store.FormatLevel if the log lacks it and all members can read it. It must
+// not be called again after it has closed u.raised.
+func (u *formatUpgrade) raiseIfUpgraded() error {
+	ms := u.master
+	if ms.cfg.Store.Level() < store.FormatLevel {
+		if !ms.cfg.MembersUpgraded() {
+			return nil
+		}
+		var b store.Batch
+		b.Level(store.FormatLevel)
+		if _, err := ms.proposeAndWait(ms.ctx, raiseOp, &b, nil); err != nil {
+			return err
+		}
+	}
+	close(u.raised)
+	return nil
+}
+
+// isRaised reports whether the log has store.FormatLevel. It takes no lock.
+func (u *formatUpgrade) isRaised() bool {
+	select {
+	case <-u.raised:
+		return true
+	default:
+		return false
+	}
+}
+
+// raiseLater logs store.FormatLevel when the last member is upgraded during the term.
+func (u *formatUpgrade) raiseLater() {
+	ms := u.master
+	if u.isRaised() {
+		return
+	}
+	for !u.isRaised() {
+		if timing.Sleep(ms.ctx, raisePeriod) != nil {
+			return
+		}
+		if err := u.raiseIfUpgraded(); err != nil && ms.host.ShouldLog(raiseOp) {
+			ms.logFailure(err, "Cannot raise the format level yet")
+		}
+	}
+	ms.cfg.Logger.Info("All nodes are upgraded, and none can return to the previous release", "formatLevel", store.FormatLevel)
+}
+
+// await waits until the log has store.FormatLevel, or until ctx or the term ends. Work that is due once
+// at that level calls it first, on a goroutine of the master.
+func (u *formatUpgrade) await(ctx context.Context) error {
+	if u.isRaised() {
+		return nil
+	}
+	select {
+	case <-u.raised:
+		return nil
+	case <-u.master.ctx.Done():
+		return broker.NotServing()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// AwaitLevel waits until the log has store.FormatLevel, or until ctx or the term ends.
+func (b *Broker) AwaitLevel(ctx context.Context) error {
+	ms := b.current()
+	if ms == nil {
+		return broker.NotServing()
+	}
+	return ms.upgrade.await(ctx)
+}
