@@ -113,7 +113,7 @@ func (p *openwire) send(m *Message, number uint64, tx *Tx, r receipt) (packet, e
 	if tx != nil {
 		producer, sequence = p.txProducer, p.txSequence.Add(1)
 	}
-	w := &wire.Message{Head: head(r), Kind: wire.TypeBytesMessage, ProducerID: producer, Persistent: m.Persistent, Priority: 4,
+	w := &wire.Message{Head: head(r), Kind: wire.TypeBytesMessage, ProducerID: producer, Persistent: m.marksPersistent(), Priority: 4,
 		MessageID: &wire.MessageID{ProducerID: producer, ProducerSequenceID: sequence}, Timestamp: time.Now().UnixMilli()}
 	if tx != nil {
 		w.TransactionID = p.transaction(tx)

@@ -2,16 +2,30 @@ package client
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 )
 
-// A Message is a message to send.
+// A Message is a message to send. It is persistent unless its destination is temporary, or it has
+// the header persistent:false.
 type Message struct {
-	Destination string // for example "/queue/orders"
-	Persistent  bool
+	Destination string   // for example "/queue/orders"
+	Persistent  bool     // makes the message persistent for a temporary destination too
 	Headers     []Header // standard headers and message properties
 	Body        []byte
 	Text        bool // Body is UTF-8 text instead of bytes
+}
+
+// marksPersistent reports whether the client marks m as persistent, before it applies the headers.
+func (m *Message) marksPersistent() bool {
+	return m.Persistent || !isTemporary(m.Destination) && !slices.ContainsFunc(m.Headers, Header.IsDeliveryMode)
+}
+
+// isTemporary reports whether a name is that of a single temporary destination.
+func isTemporary(name string) bool {
+	hasPrefix := strings.HasPrefix(name, "/temp-") || strings.HasPrefix(name, "/remote-temp-")
+	return hasPrefix && !strings.Contains(name, ",")
 }
 
 // A send is an unconfirmed message.

@@ -117,7 +117,7 @@ func (tx *Tx) header() frame.Header {
 func (p *stomp) send(m *Message, number uint64, tx *Tx, r receipt) (packet, error) {
 	f := frame.Frame{Command: frame.Send, Body: m.Body, Counted: !m.Text, Headers: make([]frame.Header, 0, 6+len(m.Headers))}
 	f.Headers = append(f.Headers, frame.Header{Name: "destination", Value: m.Destination})
-	if m.Persistent {
+	if m.marksPersistent() {
 		f.Headers = append(f.Headers, frame.Header{Name: "persistent", Value: "true"})
 	}
 	if tx != nil {

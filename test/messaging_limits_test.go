@@ -79,7 +79,7 @@ func (c *client) fillMixed(queue string, list []string, persistent func(i int) b
 		c.s.checker.sent(b)
 		c.s.must(c.Post("SEND", []byte(b), "destination", queue, "persistent", fmt.Sprint(persistent(i))))
 	}
-	c.do("SEND", "end", "destination", "/queue/limit.end")
+	c.do("SEND", "end", "destination", "/queue/limit.end", "persistent", "false")
 }
 
 // duplicateSends resends messages, as a client does when it missed the confirmations.

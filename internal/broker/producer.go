@@ -36,9 +36,13 @@ type Producer struct {
 	// confirmed. If that one has found no space, this one is refused too, so that it cannot overtake the resend.
 	Follows bool
 
-	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. If its connection
-	// also consumes stored work, a small send waits longer for space: the client may have acknowledged the input of this result.
+	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. By default,
+	// such a send waits for space without a time limit.
 	NoReply bool
+
+	// DefaultMode means that the message is persistent only because its sender has chosen no delivery mode. The broker
+	// makes it non-persistent if its destination leads to no queue and no durable subscription.
+	DefaultMode bool
 }
 
 // MaxDuplicateID is the maximum length of Producer.ID, in bytes.
@@ -107,7 +111,7 @@ type Producing interface {
 	RemoveProducer(id string)
 
 	// Send sends a message, which must not be modified afterwards. Send blocks while too many bytes are
-	// in flight, and for up to Limits.SendTimeout while the disk is full.
+	// in flight, and while the disk or a queue is full; see Limits.SendTimeout.
 	//
 	// If Send returns an error, the message was refused and done is not called. Otherwise done, which
 	// may be nil, is called in request order. A nil error in done means that a majority has stored the

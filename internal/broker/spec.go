@@ -47,14 +47,6 @@ type Spec struct {
 // IsDurable reports whether the subscription is stored.
 func (s *Spec) IsDurable() bool { return s.Durable || s.DurableName != "" }
 
-// TakesWork reports whether the acknowledgements of a consumer remove messages that could otherwise be redelivered.
-func (s *Spec) TakesWork() bool {
-	if s.Browser {
-		return false
-	}
-	return s.Destination.HasKind(message.Queue) || s.IsDurable() || s.Group != ""
-}
-
 // OutlivesDisconnect reports whether the pending messages of the subscription wait for the client's
 // next connection. Any other subscription delivers until its connection closes.
 func (s *Spec) OutlivesDisconnect(client *ConnInfo) bool {

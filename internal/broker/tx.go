@@ -14,6 +14,9 @@ type Tx interface {
 	// in the transaction was refused and the client did not ask for a response.
 	Fail(err error)
 
+	// NoReply reports that the client asks for no confirmation of the following Commit; see Producer.NoReply.
+	NoReply()
+
 	// Commit commits the transaction. It may block like Send. done is called in request order. An error
 	// other than ErrUnknown means that the transaction was rolled back, with one exception: if a
 	// message's queue was deleted during the commit, the error names that message and the rest of the

@@ -112,6 +112,9 @@ func (p *producer) run(ctx context.Context) error {
 
 func (p *producer) message() (*client.Message, error) {
 	m := &client.Message{Destination: p.destination, Persistent: p.persistent, Body: bytes.Repeat([]byte("x"), p.size)}
+	if !p.persistent {
+		m.Headers = []client.Header{{Name: "persistent", Value: "false"}}
+	}
 	text := p.text
 	if text == "" && p.payloadURL != "" {
 		var err error

@@ -220,7 +220,7 @@ type Usage struct {
 	BinLimit          int64         // disk space for the bin; 0 means a tenth of Store
 	TraceLimit        int64         // memory for the message trace; 0: no trace
 	FailIfNoSpace     bool          // reject a send immediately when the store is full
-	FailIfNoSpaceWait time.Duration // if FailIfNoSpace is false, reject a blocked send after this time
+	FailIfNoSpaceWait time.Duration // if FailIfNoSpace is false, reject a blocked send after this time; 0: the broker's default
 }
 
 // Log configures the node's log.

@@ -181,8 +181,8 @@ var usageKeys = []Key{
 		Type: "true or false", Default: "false", set: boolean(func(t *target) *bool { return &t.cfg.Usage.FailIfNoSpace }),
 		Doc: "Whether a send fails immediately when there is no space, instead of blocking the producer."},
 	{Name: "usage.sendFailIfNoSpaceAfterTimeout", XML: []string{pathUsage + "@sendFailIfNoSpaceAfterTimeout"},
-		Type: "duration", Default: "10s", set: setNoSpaceWait,
-		Doc: "How long a send may be blocked before it fails. A producer never blocks indefinitely. With the default of 10 seconds, the timeout is five minutes for an OpenWire, STOMP or AMQP send of up to 1 MiB that requests no confirmation and is in no transaction, if its connection also consumes from a queue or from a durable or shared subscription. Large messages behind such sends keep their memory, and can delay other clients' large messages. After such a timeout, the connection has the ordinary one until a blocked send succeeds. Any other value applies to all sends. In ActiveMQ, 0 means no timeout; here 0 selects the default."},
+		Type: "duration", Default: "0", set: setNoSpaceWait,
+		Doc: "How long a send may be blocked before it fails. With 0, a send that requests a confirmation fails after 10 seconds, and any other send waits until there is space. Any other value applies to all sends, so the broker then discards a message whose sender expects no answer. In ActiveMQ, 0 means no timeout for any send."},
 }
 
 var logKeys = []Key{

@@ -170,7 +170,7 @@ var policyKeys = []Key{
 		Doc: "The action when a queue is full. `reject` returns an error to the producer. `dropOldest` removes the oldest message, and dead-letters it if the queue has a dead letter queue. With `prioritizedMessages` and a long backlog, it chooses among the messages that are next in line. Quorate only."}),
 	onPolicy(Key{Name: "producerFlowControl", Type: "true or false", Default: "true",
 		set: withNote("flow control applies to maxQueueMessages and maxQueueBytes; memory limits never block a persistent send", boolean(func(t *target) *bool { return &t.policy.ProducerFlowControl })),
-		Doc: "Whether a full queue blocks producers for `usage.sendFailIfNoSpaceAfterTimeout` before it returns the error."}),
+		Doc: "Whether a full queue blocks producers (see `usage.sendFailIfNoSpaceAfterTimeout`). Otherwise a send to a full queue fails at once."}),
 
 	onPolicy(Key{Name: "pendingMessageLimit", XML: []string{pathConstant + "@limit"}, Type: "number", Default: "-1",
 		set: integer(func(t *target) *int { return &t.policy.PendingLimit }, -1, math.MaxInt32),

@@ -19,17 +19,10 @@ func setHeartBeat(t *target, s string) (string, error) {
 	return "", nil
 }
 
-const defaultNoSpaceWait = 10 * time.Second
-
-// setNoSpaceWait treats 0 as the default, because a producer must never block indefinitely.
 func setNoSpaceWait(t *target, s string) (string, error) {
 	d, err := parseDuration(s)
 	if err != nil {
 		return "", err
-	}
-	if d == 0 {
-		t.cfg.Usage.FailIfNoSpaceWait = defaultNoSpaceWait
-		return fmt.Sprintf("the default of %v applies, because a producer never blocks indefinitely", defaultNoSpaceWait), nil
 	}
 	if d > 24*time.Hour {
 		return "", fmt.Errorf("%q is out of range: expected up to 24h", s)

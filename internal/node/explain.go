@@ -60,8 +60,11 @@ func explain(cfg *config.Config, report *config.Report, c *master.Config, d mess
 
 // sharedLimits returns the limits that all destinations share.
 func sharedLimits(cfg *config.Config, report *config.Report, l master.Limits) []console.ExplainedSetting {
-	wait := "fails immediately"
-	if l.SendTimeout > 0 {
+	const defaultWait = "blocks for 10s, unlimited if asynchronous"
+	wait := defaultWait
+	if l.SendTimeout < 0 {
+		wait = "fails immediately"
+	} else if l.SendTimeout > 0 {
 		wait = "blocks for " + l.SendTimeout.String()
 	}
 	defaults := map[string]string{}
@@ -75,7 +78,7 @@ func sharedLimits(cfg *config.Config, report *config.Report, l master.Limits) []
 		{Name: "tempUsage", Value: config.FormatBytes(u.Temp), Default: defaults["usage.temp"], From: report.From("usage.tempPercent", "usage.temp")},
 		// The odd name cannot change, because it is part of the released JSON output. The explain
 		// command prints a clearer label.
-		{Name: "a sender to what is full", Value: wait, Default: "blocks for " + defaults["usage.sendFailIfNoSpaceAfterTimeout"],
+		{Name: "a sender to what is full", Value: wait, Default: defaultWait,
 			From: report.From("usage.sendFailIfNoSpace", "usage.sendFailIfNoSpaceAfterTimeout")},
 	}
 }

@@ -236,8 +236,8 @@ func TestReloadAcrossAPromotionDropsNothing(t *testing.T) {
 	t.Parallel()
 	all := runReloaded(t, "a", 3, startupQueue)
 	c, next := dialReloaded(t, "stomp", all[:1], ""), all[1]
-	for _, persistent := range []bool{false, false, true} {
-		if err := c.Send(t.Context(), &client.Message{Destination: "/queue/q", Persistent: persistent}); err != nil {
+	for _, persistent := range []string{"false", "false", "true"} {
+		if err := c.Send(t.Context(), &client.Message{Destination: "/queue/q", Headers: []client.Header{{Name: "persistent", Value: persistent}}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -56,7 +56,7 @@ func (l *stompLine) read() string {
 func (l *stompLine) send(queue string, bodies ...string) {
 	l.t.Helper()
 	for _, body := range bodies {
-		l.write("SEND\ndestination:%s\nreceipt:r\n\n%s", queue, body)
+		l.write("SEND\ndestination:%s\npersistent:false\nreceipt:r\n\n%s", queue, body)
 		l.read()
 	}
 }

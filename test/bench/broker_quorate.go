@@ -192,7 +192,7 @@ func (q *quorate) Limited(name string, size int) (producer, error) {
 		return nil, err
 	}
 	c.producer([]destination{queue(name)}, "", 100, size)
-	c.sendHeaders[0] = bytes.Replace(c.sendHeaders[0], []byte("persistent:true\n"), nil, 1)
+	c.sendHeaders[0] = bytes.Replace(c.sendHeaders[0], []byte("persistent:true\n"), []byte("persistent:false\n"), 1)
 	return c, nil
 }
 

@@ -29,7 +29,8 @@ import (
 //
 // ${name} in a frame expands to that header of the last MESSAGE. Both brokers must send the same
 // frames, except for generated names and error texts. A script that begins with "differs: NAME"
-// demonstrates that row of docs/differences.md.
+// demonstrates that row of docs/differences.md. The brokers have different default delivery modes, so a SEND
+// without one gets persistent:false, except in the script for that difference.
 func TestFrames(t *testing.T) {
 	addresses := brokers(t)
 	each(t, "testdata/frames/*.txt", func(t *testing.T, _, script string) {
@@ -64,6 +65,10 @@ func inTable(t *testing.T, name string) bool {
 	return bytes.Contains(page, []byte("\n| "+name+" |"))
 }
 
+const defaultModeRow = "differs: A `SEND` without the header `persistent`"
+
+var deliveryMode = regexp.MustCompile(`(?m)^(persistent|JMSDeliveryMode):`)
+
 // A player sends the frames of a script to one broker and records the responses.
 type player struct {
 	t           *testing.T
@@ -94,6 +99,9 @@ func play(t *testing.T, address, script string, activeMQ bool) string {
 		switch {
 		case sends && !strings.Contains(name, " "):
 			frame, next, _ := strings.Cut(first+"\n"+after, "^@")
+			if rest, isSend := strings.CutPrefix(frame, "SEND\n"); isSend && !deliveryMode.MatchString(frame) && !strings.HasPrefix(script, defaultModeRow) {
+				frame = "SEND\npersistent:false\n" + rest
+			}
 			p.send(name, frame)
 			after = strings.TrimPrefix(next, "\n")
 		case strings.HasSuffix(line, "<"):

@@ -167,7 +167,7 @@ func formatDestination(d *wire.Destination) string {
 
 func (c *clients) send(name, to string, options map[string]string) {
 	if options["via"] == "stomp" {
-		c.askSTOMP(fmt.Sprintf("SEND\ntimestamp:1\nreceipt:1\ndestination:/%s\ncorrelation-id:%s\ntransformation:%s\n\n%s",
+		c.askSTOMP(fmt.Sprintf("SEND\npersistent:false\ntimestamp:1\nreceipt:1\ndestination:/%s\ncorrelation-id:%s\ntransformation:%s\n\n%s",
 			strings.Replace(to, ":/", "", 1), name, options["transformation"], options["body"]))
 		return
 	}

@@ -29,7 +29,6 @@ type connection struct {
 	replaced    bool // see relaywire.ReplacedConn
 	targeted    bool // SendTo was called
 	outOfSpace  bool // a limit has refused a forwarded message
-	worker      bool // see relaywire.FlagWorker
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
 	salvage      *salvageState          // nil unless the connection has outlasted its session

@@ -59,7 +59,6 @@ func (c *line) send(q *request, m *message.Message, tx *transaction, done func(e
 		return err
 	}
 	ec.targeted = ec.targeted || q.Sub != 0
-	q.Flags |= relaywire.FlagIf(q.Producer.NoReply && ec.isWorker(), relaywire.FlagWorker)
 	hasEffect := isRequest || q.Value != nil // the value is a note
 	stored := hasEffect || e.storesAll || mayBeStored(m)
 	q.Flags |= relaywire.FlagIf(stored, relaywire.FlagTracked)
@@ -101,17 +100,6 @@ func (c *line) send(q *request, m *message.Message, tx *transaction, done func(e
 // destination. Only the caller can fail the transaction of a refused request to the broker.
 func (t *transaction) awaitsSend(m *message.Message, isRequest bool) bool {
 	return t.xid != nil || m.Destination.HasKind(message.TempQueue, message.TempTopic) || isRequest
-}
-
-// isWorker reports whether the connection has ever consumed stored work. The next master may see none of its
-// consumers. Edge.mu is held.
-func (ec *connection) isWorker() bool {
-	for _, s := range ec.subs {
-		if ec.worker = ec.worker || s.spec.TakesWork(); ec.worker {
-			break
-		}
-	}
-	return ec.worker
 }
 
 // awaitWindow waits until the request queue may submit a send of n bytes. Unless it returns an

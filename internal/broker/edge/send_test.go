@@ -92,44 +92,53 @@ func TestSendThatTimesOutDuringADisconnectIsCounted(t *testing.T) {
 	}
 }
 
-func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
-	work := message.Destination{Kind: message.Queue, Name: "in"}
-	for name, tt := range map[string]struct {
-		from          message.Destination
-		size          int
-		timeout, wait time.Duration
-	}{
-		"worker":             {work, 1, 10 * time.Second, 5 * time.Minute},
-		"configured timeout": {work, 1, 20 * time.Second, 20 * time.Second},
-		"large result":       {work, 1 << 20, 10 * time.Second, 10 * time.Second},
-		"list":               {topic("control,queue://in"), 1, 10 * time.Second, 5 * time.Minute},
-		"subscriber":         {topic("in"), 1, 10 * time.Second, 10 * time.Second},
-	} {
+func TestRequestWithoutAReplyWaitsAtTheNextMaster(t *testing.T) {
+	for name, transacted := range map[string]bool{"send": false, "commit": true} {
 		simulate(t, name, func(t *testing.T) {
-			cfg := withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 })
-			cfg.Limits.SendTimeout = tt.timeout
-			k := newCluster(t, cfg)
-			c, m, result := k.connect(k.a, ""), stored(q, "result"), make(chan error, 1)
+			k := newCluster(t, withPolicy(func(p *policy.Policy) { p.QueueMessages = 1 }))
+			c, result := k.connect(k.a, ""), make(chan error, 1)
 			c.send(nil, stored(q, "first"))
-			input := c.subscribe(broker.Spec{Destination: tt.from})
-			m.Body = make([]byte, tt.size)
-			send := func() {
-				if err := c.SendFrom(broker.Producer{NoReply: true}, m, nil, func(err error) { result <- err }); err != nil {
-					result <- err
-				}
+			done := func(err error) { result <- err }
+			if transacted {
+				tx, err := c.Begin()
+				check(t, err)
+				c.send(tx, stored(q, "blocked"))
+				tx.NoReply()
+				tx.Commit(done)
+			} else {
+				check(t, c.SendFrom(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, done))
 			}
-			go send()
-			synctest.Wait()
-			input.Close(nil)
 			time.Sleep(time.Second)
 			k.Transfer()
-			began := time.Now()
-			if err := <-result; broker.KindOf(err) != broker.KindResourceLimit || time.Since(began).Round(10*time.Second) != tt.wait {
-				t.Errorf("the send has returned %v after %v", err, time.Since(began))
+			if time.Sleep(11 * time.Minute); len(result) > 0 {
+				t.Fatalf("the request has ended with %v", <-result)
 			}
-			began = time.Now()
-			if send(); <-result == nil || time.Since(began).Round(10*time.Second) != tt.timeout {
-				t.Errorf("the next send has waited for %v", time.Since(began))
+			check(t, k.Broker.Purge(t.Context(), q.Name))
+			check(t, <-result)
+		})
+	}
+}
+
+// The route decides the delivery mode of a message whose sender has chosen none.
+func TestDefaultModeFollowsTheRoute(t *testing.T) {
+	for name, tt := range map[string]struct {
+		to   message.Destination
+		spec broker.Spec
+		want bool
+	}{
+		"queue":                {q, broker.Spec{Destination: q}, true},
+		"topic":                {topic("t"), broker.Spec{Destination: topic("t")}, false},
+		"durable subscription": {topic("t"), broker.Spec{Destination: topic("t"), DurableName: "d"}, true},
+		"list":                 {topic("t,queue://" + q.Name), broker.Spec{Destination: q}, true},
+		"virtual topic":        {topic("VirtualTopic.t"), broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: "Consumer.a.VirtualTopic.t"}}, true},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, master.Config{})
+			c := k.connect(k.a, "client")
+			c.subscribe(tt.spec)
+			check(t, c.SendFrom(broker.Producer{DefaultMode: true}, stored(tt.to, "m"), nil, nil))
+			if got := c.expect("m")[0].Message.Persistent; got != tt.want {
+				t.Errorf("the message is persistent: %t", got)
 			}
 		})
 	}

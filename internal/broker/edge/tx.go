@@ -29,6 +29,7 @@ type transaction struct {
 	acksOnly bool // see repeatOnlyAcks
 	hasSends bool
 	hasNew   bool // a send has Producer.New
+	noReply  bool // NoReply was called
 }
 
 func (c *line) Begin() (broker.Tx, error) {
@@ -150,6 +151,13 @@ func (t *transaction) releaseAcks(committed bool) {
 // sendsAgain reports whether a new master receives sends of the transaction.
 func (t *transaction) sendsAgain() bool { return t.hasSends && !t.acksOnly }
 
+func (t *transaction) NoReply() {
+	e := t.line.ec.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t.noReply = true
+}
+
 func (t *transaction) Commit(done func(error))   { t.end(relaywire.RequestCommit, "commit", done) }
 func (t *transaction) Rollback(done func(error)) { t.end(relaywire.RequestRollback, "rollback", done) }
 
@@ -165,6 +173,7 @@ func (t *transaction) end(kind relaywire.RequestKind, op string, done func(error
 	q := t.newRequest(kind, 0)
 	if kind == relaywire.RequestCommit {
 		q.Flags = relaywire.FlagIf(t.hasSends, relaywire.FlagOrdered) | relaywire.FlagIf(t.tracked || ec.e.storesAll && t.sendsAgain(), relaywire.FlagTracked)
+		q.Flags |= relaywire.FlagIf(t.noReply, relaywire.FlagNoReply)
 	} else {
 		t.releaseAcks(false)
 	}

@@ -44,8 +44,6 @@ type connection struct {
 	expected  atomic.Bool       // ExpectReconnect was called
 	left      atomic.Bool       // Leave was called
 	departing atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
-	worker    atomic.Bool       // see isWorker
-	overdue   atomic.Bool       // a result has used up resultTimeout, so the next ones do not get it until a blocked send succeeds
 	discarded atomic.Int64      // see countDiscarded
 	done      chan struct{}     // closed when all resources of the connection are released
 	lastID    atomic.Uint64     // ID of the last delivery

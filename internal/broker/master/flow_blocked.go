@@ -3,7 +3,6 @@ package master
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
@@ -62,24 +61,24 @@ type blockedSend struct {
 	why     blockReason
 	first   string // the initial reason, for BlockedStats
 	since   time.Time
-	timer   *time.Timer // runs for timeout; nil if the send fails without waiting
-	timeout time.Duration
-	size    int64 // its part of the blockedBytes of u and c
+	timer   *time.Timer   // runs for timeout, if that is positive
+	timeout time.Duration // 0: no limit; negative: the send fails without waiting
+	size    int64         // its part of the blockedBytes of u and c
 	logged  bool
 	excess  bool // see overBlockedLimit
 	failed  bool // the send was refused, or its connection ended
 }
 
+// defaultSendTimeout applies without a Limits.SendTimeout, to a send whose client learns of the failure.
 const defaultSendTimeout = 10 * time.Second
 
-// resultTimeout replaces defaultSendTimeout for a result, which is a send with Producer.NoReply on a connection
-// that also consumes (see isWorker). Any other Limits.SendTimeout applies to all sends. The wait is limited, because
-// the requests behind a blocked send keep their memory, and the connection may keep deliveries.
-const resultTimeout = 5 * time.Minute
-
-// mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
-func (s *outgoing) mayBeResult() bool {
-	return s.kind == unconfirmedSend && s.msg.Size() <= budget.FreeInput
+// timeoutOf returns how long a send may wait for space, or 0 if there is no limit. A timeout destroys the message of a
+// client that expects no answer, so only the configuration can set one.
+func (l *Limits) timeoutOf(kind sendKind) time.Duration {
+	if l.SendTimeout == 0 && kind != unconfirmedSend {
+		return defaultSendTimeout
+	}
+	return l.SendTimeout
 }
 
 // ownBlockedBytes is the part of a connection's blocked sends that other connections cannot take; see overBlockedLimit.
@@ -99,7 +98,7 @@ const maxUnbudgeted = 2 * budget.FreeInput
 
 // block registers a blocked request whose first message is s, logs a warning and emits the events.
 func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s *outgoing) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.master)), since: time.Now(), timeout: u.master.cfg.Limits.SendTimeout}
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.master)), since: time.Now(), timeout: u.master.cfg.Limits.timeoutOf(s.kind)}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
@@ -108,13 +107,9 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 	}
 	own, all := c.blockedBytes.Add(b.size), u.blockedBytes.Add(b.size)
 	if b.size > 0 && u.overBlockedLimit(s, own, all) {
-		b.timeout, b.excess = 0, true
+		b.timeout, b.excess = -1, true
 	}
 	if b.timeout > 0 {
-		result := s.mayBeResult() && b.timeout == defaultSendTimeout && c.isWorker()
-		if result && !c.overdue.Load() {
-			b.timeout = resultTimeout
-		}
 		b.timer = time.NewTimer(b.timeout)
 	}
 	if u.blockedCount.Add(1) == 1 {
@@ -131,15 +126,6 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 	return b
 }
 
-// isWorker reports whether the connection has a consumer whose acknowledgements can overtake a blocked send.
-// It stays true, because the sends behind a blocked one outlive the consumers of a disconnected client.
-func (c *localConn) isWorker() bool {
-	if slices.ContainsFunc(c.subscriptions(), func(s *subscription) bool { return s.spec.TakesWork() }) {
-		c.worker.Store(true)
-	}
-	return c.worker.Load()
-}
-
 // stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
 // error.
 func (b *blockedSend) stopMessage(why blockReason, dest string) string {
@@ -149,15 +135,19 @@ func (b *blockedSend) stopMessage(why blockReason, dest string) string {
 // wait waits until one of two channels is ready. It returns an error if the send times out or ctx
 // ends.
 func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) error {
-	if b.timer == nil {
+	if b.timeout < 0 {
 		return b.refuse()
+	}
+	var expired <-chan time.Time
+	if b.timer != nil {
+		expired = b.timer.C
 	}
 	select {
 	case <-one:
 		return nil
 	case <-other:
 		return nil
-	case <-b.timer.C:
+	case <-expired:
 		return b.refuse()
 	case <-ctx.Done():
 		b.failed = true
@@ -176,7 +166,7 @@ func (b *blockedSend) refuse() error {
 	if _, shared := b.why.(*limit); !shared || b.c.mayReadEverything() { // the usage names other destinations and their clients
 		text += ": " + b.why.describeUsage(b.u.master)
 	}
-	if b.timer != nil {
+	if b.timeout > 0 {
 		text += fmt.Sprintf("; timed out after %v", b.timeout)
 	} else if b.excess {
 		text += fmt.Sprintf("; the broker already has %d MiB of blocked sends, and over %d MiB from this connection", b.u.master.share(limits.BlockedSendMemory)>>20, ownBlockedBytes>>20)
@@ -188,8 +178,8 @@ func (b *blockedSend) refuse() error {
 func (b *blockedSend) stop() {
 	if b.timer != nil {
 		b.timer.Stop()
-		b.timer = nil
 	}
+	b.timeout = -1
 }
 
 // end unregisters the blocked send.
@@ -201,9 +191,6 @@ func (b *blockedSend) end() {
 	delete(b.u.blocked, b)
 	b.u.mu.Unlock()
 	b.stop()
-	if !b.failed || b.timeout > b.u.master.cfg.Limits.SendTimeout {
-		b.c.overdue.Store(b.failed)
-	}
 	if b.logged && !b.failed {
 		b.u.master.cfg.Logger.Info(fmt.Sprintf("Producer (%s) to %v resumed after %v", b.c.name(), b.dest, time.Since(b.since).Round(time.Millisecond)))
 	}

@@ -187,9 +187,6 @@ func (q *relayRequest) startSend(c *localConn, tx *transaction) error {
 		}
 		return c.SendOnce(note[0], note[1], q.Message, q.done)
 	case q.Sub == 0:
-		if q.Has(relaywire.FlagWorker) {
-			c.worker.Store(true)
-		}
 		return c.SendFrom(q.Producer, q.Message, tx, q.done)
 	case q.onSub == nil:
 		return q.missing("subscription")
@@ -200,6 +197,9 @@ func (q *relayRequest) startSend(c *localConn, tx *transaction) error {
 func (q *relayRequest) commit() {
 	tx := q.transaction()
 	tx.tag = q.tag()
+	if q.Has(relaywire.FlagNoReply) {
+		tx.NoReply()
+	}
 	tx.Commit(func(err error) {
 		q.reply.Flags |= relaywire.FlagIf(tx.committed, relaywire.AnswerCommitted)
 		q.done(err)

@@ -24,6 +24,7 @@ type route struct {
 	persistent bool                          // the Interceptor of a destination makes messages persistent
 
 	built     bool // the following fields are set
+	stores    bool // some messages can reach a queue or a durable subscription
 	targets   []target
 	topics    []topicTarget
 	postponed []leg      // the legs without a target, because no message has needed their destinations
@@ -203,6 +204,8 @@ func (r *router) routeFor(ctx context.Context, op string, d message.Destination,
 		return rt, err
 	}
 	rt.built = true
+	rt.stores = slices.ContainsFunc(rt.targets, func(t target) bool { return t.box.id != 0 }) ||
+		slices.ContainsFunc(rt.postponed, func(l leg) bool { return l.to.Kind == message.Queue })
 	for _, l := range rt.targets {
 		l.box.baseLane()
 	}

@@ -19,16 +19,17 @@ func (c *localConn) Send(m *message.Message, tx broker.Tx, done func(error)) err
 
 func (c *localConn) SendFrom(p broker.Producer, m *message.Message, in broker.Tx, done func(error)) (err error) {
 	tx := transactionOf(in)
-	kind := ordinarySend
+	s := outgoing{msg: m, producer: p, defaultMode: p.DefaultMode && c.master.cfg.Force == AsSent}
 	if p.NoReply && tx == nil {
-		kind = unconfirmedSend
+		s.kind = unconfirmedSend
 	}
-	if p.NoReply = false; p.Forwarded { // duplicate detection compares Producer values
-		err = c.sendForwarded(p, m, tx, done)
+	s.producer.NoReply, s.producer.DefaultMode = false, false // duplicate detection compares Producer values
+	if p.Forwarded {
+		err = c.sendForwarded(s, tx, done)
 	} else {
-		err = c.sendTo(outgoing{msg: m, producer: p, kind: kind}, tx, done)
+		err = c.sendTo(s, tx, done)
 	}
-	if err != nil && kind == unconfirmedSend && !c.edgeRepeats(err) {
+	if err != nil && s.kind == unconfirmedSend && !c.edgeRepeats(err) {
 		c.LogRefusal(m, err)
 	}
 	return err
@@ -167,9 +168,9 @@ func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *
 	if err != nil {
 		return err
 	}
-	if rt.persistent && !s.msg.Persistent {
+	if persistent := s.persistsOn(rt); persistent != s.msg.Persistent {
 		m := *s.msg
-		m.Persistent, s.msg = true, &m
+		m.Persistent, s.msg = persistent, &m
 		if len(rt.postponed) > 0 { // a filter may select the new delivery mode
 			return r.findTargets(ctx, op, s, from)
 		}
@@ -193,6 +194,14 @@ func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *
 		}
 	}
 	return s.recordTopics(op)
+}
+
+// persistsOn reports whether the message is persistent when it takes the route rt.
+func (s *outgoing) persistsOn(rt *route) bool {
+	if s.defaultMode {
+		return rt.persistent || rt.stores
+	}
+	return rt.persistent || s.msg.Persistent
 }
 
 // Stage 3: admit. The steps are in send_admit.go, and the limits in the files of flow control.

@@ -21,13 +21,13 @@ import (
 
 // sendForwarded keeps the pipelined messages of a bridge in order while flow control refuses them; see
 // Producer.Follows. They fail at once, so they do not hold up the bridge's other destinations.
-func (c *localConn) sendForwarded(p broker.Producer, m *message.Message, tx *transaction, done func(error)) error {
-	if err := c.refusals.repeat(m.Destination, p.Follows); err != nil {
+func (c *localConn) sendForwarded(s outgoing, tx *transaction, done func(error)) error {
+	if err := c.refusals.repeat(s.msg.Destination, s.producer.Follows); err != nil {
 		return err
 	}
-	p.Follows = false // the keys of two copies must be equal
-	err := c.sendTo(outgoing{msg: m, producer: p}, tx, done)
-	if e, ok := errors.AsType[*broker.Error](err); ok && e.NoSpace && !c.refusals.add(m.Destination, err) {
+	s.producer.Follows = false // the keys of two copies must be equal
+	err := c.sendTo(s, tx, done)
+	if e, ok := errors.AsType[*broker.Error](err); ok && e.NoSpace && !c.refusals.add(s.msg.Destination, err) {
 		c.Fail(err) // forgetting a refusal would break the order, whereas the bridge resends after a reconnect
 	}
 	return err

@@ -23,6 +23,8 @@ type outgoing struct {
 	failed   uint32     // failed deliveries at another broker
 	kind     sendKind
 
+	defaultMode bool // the route decides whether the message is persistent; see Producer.DefaultMode
+
 	// What the broker has decided.
 	xa        xaStage
 	retain    bool           // the message becomes the retained message of its topic

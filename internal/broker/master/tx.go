@@ -252,6 +252,16 @@ func (a *ackSet) undo(why queue.Reason) {
 	s.release(a, !s.spec.Redelivers)
 }
 
+func (t *transaction) NoReply() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range t.sends {
+		if s := &t.sends[i]; s.kind == ordinarySend {
+			s.kind = unconfirmedSend
+		}
+	}
+}
+
 func (t *transaction) Commit(done func(error)) {
 	c := t.c
 	g, ok := t.take()

@@ -59,7 +59,7 @@ type Policy struct {
 	QueueMessages       int64    `attr:"maxQueueMessages"`
 	QueueBytes          int64    `attr:"maxQueueBytes"`
 	Overflow            Overflow `attr:"overflow"`
-	ProducerFlowControl bool     `attr:"producerFlowControl"` // a full queue blocks senders for up to Limits.SendTimeout; otherwise the send fails at once
+	ProducerFlowControl bool     `attr:"producerFlowControl"` // a full queue blocks senders, see Limits.SendTimeout; otherwise the send fails at once
 
 	// Subscriptions to topics.
 	PendingLimit      int           `attr:"pendingMessageLimit"`           // pending messages that a slow subscription may have; -1: no limit, messages beyond PendingBytes spill

@@ -55,18 +55,19 @@ type RequestFlags uint64
 
 // The flags of a request.
 const (
-	FlagOrdered   RequestFlags = 1 << iota // the request must not overtake a blocked request of its line
-	FlagAwaited                            // the edge waits until the master has accepted or refused the request
-	FlagTracked                            // the request must leave a tag in the log, even if it stores nothing
-	FlagSkipped                            // Outcome.Skipped
-	FlagDecline                            // the settlement is a call of Decline
-	FlagSeen                               // the unsubscribe is a call of Close
-	FlagNew                                // Producer.New
-	FlagForwarded                          // Producer.Forwarded
-	FlagBarrier                            // no request of the connection may overtake the request
-	FlagFollows                            // Producer.Follows
-	FlagNoReply                            // Producer.NoReply
-	FlagWorker                             // the connection has had a consumer during such a send, perhaps at an earlier master
+	FlagOrdered     RequestFlags = 1 << iota // the request must not overtake a blocked request of its line
+	FlagAwaited                              // the edge waits until the master has accepted or refused the request
+	FlagTracked                              // the request must leave a tag in the log, even if it stores nothing
+	FlagSkipped                              // Outcome.Skipped
+	FlagDecline                              // the settlement is a call of Decline
+	FlagSeen                                 // the unsubscribe is a call of Close
+	FlagNew                                  // Producer.New
+	FlagForwarded                            // Producer.Forwarded
+	FlagBarrier                              // no request of the connection may overtake the request
+	FlagFollows                              // Producer.Follows
+	FlagNoReply                              // Producer.NoReply, or a commit after Tx.NoReply
+	_                                        // set by the edges of release 0.4
+	FlagDefaultMode                          // Producer.DefaultMode
 )
 
 // Has reports whether one of the flags is set.
@@ -102,6 +103,9 @@ func (q *Request) AppendFields(b []byte) []byte {
 	}
 	if q.Producer.NoReply {
 		flags |= FlagNoReply
+	}
+	if q.Producer.DefaultMode {
+		flags |= FlagDefaultMode
 	}
 	b = AppendNumbers(b, uint64(q.Kind), uint64(flags), q.Number, q.Conn, q.Line, q.Sub, q.Tx)
 	for _, n := range q.Args {
@@ -142,7 +146,8 @@ func (q *Request) Decode(payload []byte, keep func([]byte) []byte) (err error) {
 	}
 	if q.Kind == RequestSend {
 		q.Producer = broker.Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(),
-			New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows), NoReply: q.Has(FlagNoReply)}
+			New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows), NoReply: q.Has(FlagNoReply),
+			DefaultMode: q.Has(FlagDefaultMode)}
 		q.Message, err = readMessage(r, keep)
 	}
 	if r.Bad {

@@ -21,3 +21,6 @@ func (h Header) Flag() bool {
 	v := strings.TrimSpace(h.Value)
 	return v == "true" || h.Name != "noLocal" && strings.EqualFold(v, "true")
 }
+
+// IsDeliveryMode reports whether the header says if a message is persistent.
+func (h Header) IsDeliveryMode() bool { return h.Name == "persistent" || h.Name == "JMSDeliveryMode" }

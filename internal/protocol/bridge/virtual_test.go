@@ -170,7 +170,7 @@ func TestSecondCopyInAConsumerQueueIsFlagged(t *testing.T) {
 				slices.Reverse(both)
 			}
 			near.network.Update([]Connector{both[0], {Terms: both[1].Terms}})
-			if err := near.client().Send(near.ctx(), &client.Message{Destination: "/topic/" + topic.Name, Persistent: c.persistent, Body: []byte("m")}); err != nil {
+			if err := near.client().Send(near.ctx(), &client.Message{Destination: "/topic/" + topic.Name, Headers: headers("persistent", fmt.Sprint(c.persistent)), Body: []byte("m")}); err != nil {
 				t.Fatal(err)
 			}
 			first := far.receive(sub, "m").Redelivered()

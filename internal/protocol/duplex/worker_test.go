@@ -89,23 +89,20 @@ func acknowledgement(t *testing.T, protocol string, output []byte) []byte {
 	}
 }
 
-// A result without a confirmation must outlast the send timeout, because its input may be acknowledged already.
-func TestWorkersResultOutlastsTheSendTimeout(t *testing.T) {
-	for name, consumes := range map[string]bool{"worker": true, "producer": false} {
+// A send that asks for no answer waits for space, unless the configuration sets a timeout.
+func TestUnconfirmedSendWaitsForSpace(t *testing.T) {
+	for name, timeout := range map[string]time.Duration{"default": 0, "configured timeout": 10 * time.Second} {
 		for _, p := range protocols(t) {
 			t.Run(name+"/"+p.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					var cfg master.Config
+					cfg := master.Config{Limits: master.Limits{SendTimeout: timeout}}
 					limited := policy.Default()
 					limited.QueueMessages = 2
 					cfg.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: limited}}
 					w := startWorker(t, p, cfg)
-					if consumes {
-						w.write(subscription(t, p.name, "in"))
-					}
 					w.write(p.send("1"), p.send("2"), unconfirmed(t, p.name))
-					time.Sleep(25 * time.Second)                                                            // virtual time
-					if blocked := len(w.Broker.Blocked()) == 1; blocked != (consumes && p.name != "MQTT") { // a will must not wait for QoS 0
+					time.Sleep(25 * time.Second) // virtual time
+					if blocked := len(w.Broker.Blocked()) == 1; blocked != (timeout == 0) {
 						t.Errorf("the send is still blocked: %t", blocked)
 					}
 					w.Broker.Stop(broker.ErrNotMaster)

@@ -103,7 +103,7 @@ func (c *connection) published(m *message.Message) bool {
 func (c *connection) send(p *wire.Publish, done func(error)) error {
 	m := c.message(p)
 	if p.QoS < 2 {
-		return c.bc.Send(m, nil, done)
+		return c.bc.SendFrom(broker.Producer{NoReply: p.QoS == 0}, m, nil, done)
 	}
 	note := receivedNoteFor(p)
 	old := c.received[p.ID]

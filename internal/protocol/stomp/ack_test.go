@@ -152,7 +152,7 @@ func TestCumulativeAckOvertakesBesideATransaction(t *testing.T) {
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
 		for range 2 {
-			c.send("SEND\ndestination:/queue/q\n\nm^@")
+			c.send("SEND\ndestination:/queue/q\npersistent:false\n\nm^@")
 			c.want(frame.Message)
 		}
 		c.send("BEGIN\ntransaction:a\n\n^@ACK\ntransaction:a\nreceipt:x\nid:" + c.acks[0] + "\n\n^@")

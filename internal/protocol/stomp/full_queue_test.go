@@ -32,7 +32,7 @@ func TestDisconnectWaitsForABlockedSend(t *testing.T) {
 		c.want("MESSAGE")
 		c.send("UNSUBSCRIBE\nid:1\n\n^@SEND\ndestination:/queue/q\npersistent:true\nreceipt:2\n\n2^@")
 		c.want("RECEIPT") // an edge now pipelines the sends to q
-		c.send("SEND\ndestination:/queue/q\npersistent:true\n\n3^@DISCONNECT\nreceipt:bye\n\n^@")
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:3\n\n3^@DISCONNECT\nreceipt:bye\n\n^@")
 		c.want("ERROR")
 	})
 }
@@ -65,7 +65,7 @@ func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
 		h := fillQueue(t)
 		c, r := h.login(), h.login()
 		commit := func(body string) string {
-			return "BEGIN\ntransaction:t\n\n^@SEND\ndestination:/queue/q\npersistent:true\ntransaction:t\n\n" + body + "^@COMMIT\ntransaction:t\n\n^@"
+			return "BEGIN\ntransaction:t\n\n^@SEND\ndestination:/queue/q\npersistent:true\ntransaction:t\n\n" + body + "^@COMMIT\ntransaction:t\nreceipt:c\n\n^@"
 		}
 		c.send(commit("2") + commit("3") + "SEND\ndestination:/queue/q\npersistent:true\n\n4^@")
 		c.want("ERROR")
@@ -103,4 +103,18 @@ func TestQueuedFrameCountsItsHeaders(t *testing.T) {
 	if n := weight(f); n < 15_000 || n > 15_200 {
 		t.Errorf("the frame counts as %d bytes, want about 15000", n)
 	}
+}
+
+func TestCommitWithoutAReceiptWaitsForSpace(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := fillQueue(t)
+		h.login().send("BEGIN\ntransaction:t\n\n^@SEND\ndestination:/queue/q\ntransaction:t\n\nlate^@COMMIT\ntransaction:t\n\n^@")
+		time.Sleep(time.Minute)
+		reader := h.login()
+		reader.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		reader.want("MESSAGE")
+		if got := string(reader.want("MESSAGE").Body); got != "late" {
+			t.Errorf("received %q", got)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,7 +25,7 @@ func (s *session) send(f *frame.Frame) error {
 		return err
 	}
 	r := s.receiptFor(f, false)
-	p.NoReply = r == nil
+	p.NoReply, p.DefaultMode = r == nil, !choosesMode(f)
 	transformation := strings.Clone(f.Value("transformation")) // the next read may reuse f
 	s.Turns.Blocking(&s.requests, func() {
 		if m, err = s.transformSent(m, transformation); err == nil {
@@ -38,6 +39,12 @@ func (s *session) send(f *frame.Frame) error {
 		s.refuse(r, err)
 	}
 	return nil
+}
+
+// choosesMode reports whether a SEND frame says if its message is persistent. STOMP itself has no such header, so a
+// client that omits it expects its receipt to mean that the message is safe.
+func choosesMode(f *frame.Frame) bool {
+	return slices.ContainsFunc(f.Headers, frame.Header.IsDeliveryMode)
 }
 
 // requesterLeft reports whether a send was refused because its only destination was temporary and
@@ -63,7 +70,7 @@ func isStandardHeader(name string) bool {
 
 // message converts a SEND frame to a broker message.
 func (s *session) message(f *frame.Frame) (*message.Message, error) {
-	m := &message.Message{Timestamp: s.opt.Now().UnixMilli(), Priority: 4, Body: f.Body, Format: message.Text}
+	m := &message.Message{Timestamp: s.opt.Now().UnixMilli(), Priority: 4, Persistent: true, Body: f.Body, Format: message.Text}
 	if s.opt.UserIDs {
 		m.UserID = s.bc.UserID()
 	}

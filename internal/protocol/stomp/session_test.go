@@ -87,7 +87,7 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 		c := h.login()
 		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client-individual\nactivemq.prefetchSize:1\n\n^@")
 		for i := range 2 {
-			c.send(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
+			c.send(fmt.Sprintf("SEND\ndestination:/queue/a\npersistent:false\n\n%d^@", i))
 		}
 		c.want(frame.Message)
 		h.log.Hold(true, false) // persistent messages stay in flight

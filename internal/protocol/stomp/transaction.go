@@ -78,6 +78,9 @@ func (s *session) commit(f *frame.Frame) error {
 	}
 	s.release(t, true)
 	r := s.receiptFor(f, false)
+	if r == nil {
+		t.tx.NoReply()
+	}
 	done := func(err error) {
 		switch {
 		case err == nil:
