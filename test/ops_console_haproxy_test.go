@@ -28,7 +28,6 @@ func TestAnyNodeKillsWithConsoleBehindHAProxy(t *testing.T) {
 	for i, n := range c.Nodes {
 		addresses[fmt.Sprintf("10.0.1.%d:8161", i+1)] = consoles[n]
 	}
-	addresses["option forwardfor"] = "" // the browser uses the default login, which is refused behind a proxy
 	runHAProxy(ctx, t, "console", addresses)
 	page := window.Open(ctx, t)
 	eventually(ctx, t, "HAProxy listens", func() error {

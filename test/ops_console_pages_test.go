@@ -54,6 +54,7 @@ func startEstate(ctx context.Context, t *testing.T) *estate {
 	if err := os.WriteFile(file, fmt.Appendf(nil, estateConfiguration, e.westAddress, at(7)), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	chooseConsoleLogin(t)
 	e.west.start(ctx, "--broker-name", "west", "--openwire", e.westAddress)
 	t.Setenv("QUORATE_SECURITY_TOKEN", "CANARY-CANARY-CANARY")
 	e.east.start(ctx, "--config", file)
@@ -128,6 +129,7 @@ func TestOperationsRoutes(t *testing.T) {
 	}
 	e.request(ctx, e.west, "POST", "/subscriptions", `{"client":"ann","name":"all","topic":"prices"}`)
 	e.west.command(ctx, "stop")
+	chooseConsoleLogin(t)
 	e.west.start(ctx, "--broker-name", "west", "--openwire", e.westAddress) // the bridge reads the subscriptions when it connects
 	awaitResponse(ctx, e, e.east, "/subscriptions", func(l api.List[api.Subscription]) bool { return l.Total == 1 })
 	e.west.command(ctx, "stop")

@@ -106,7 +106,16 @@ func newSites(t *testing.T) (first, second *siteNode) {
 	}
 	at := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
 	t.Setenv("QUORATE_FOLLOW_PASSWORD", "admin")
+	chooseConsoleLogin(t)
 	return &siteNode{t, t.TempDir(), at(0), at(1)}, &siteNode{t, t.TempDir(), at(2), at(3)}
+}
+
+// chooseConsoleLogin gives the login admin/admin to the nodes that the test starts with a command.
+func chooseConsoleLogin(t *testing.T) {
+	for _, variable := range proc.ConsoleLogin {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
 }
 
 // A siteNode is a site with a single node that runs in the background.

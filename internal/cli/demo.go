@@ -36,6 +36,7 @@ const (
 	demoMQTT         = 1883            // the standard MQTT port, used by the first node
 	demoReplication  = 10              // offset of the replication ports from the STOMP ports
 	demoConsole      = 8161            // web console port of the first node
+	demoPassword     = "admin"         // of the console, which listens only on the loopback interface
 	demoRestartDelay = 5 * time.Second // delay before a node that exited is restarted
 	demoGrace        = 10 * time.Second
 )
@@ -201,7 +202,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 		args = append(args, "--"+p.flag+"="+p.address(n.number))
 	}
 	cmd := exec.Command(d.bin, args...)
-	cmd.Env = append(demoEnviron(n.dir), "QUORATE_SECURITY_TOKEN="+d.token)
+	cmd.Env = append(demoEnviron(n.dir), "QUORATE_SECURITY_TOKEN="+d.token, "ACTIVEMQ_WEB_USER=admin", "ACTIVEMQ_WEB_PASSWORD="+demoPassword)
 	cmd.Args[0] = "quorate" // under the name activemq, a node reads the installation's configuration
 	cmd.SysProcAttr = platform.Supervised()
 	pipe, err := cmd.StdoutPipe()
@@ -331,11 +332,13 @@ Transfer leadership and measure the effect on clients:
 
   %[2]s drill%[6]s
 
+The web console is at http://127.0.0.1:%[9]d (user admin, password %[10]s).
+
 Clients of other protocols can use these URLs. %[8]s accepts connections:
 
 %[7]s
 Ctrl-C stops all three nodes.
-`, n.number, os.Args[0], demoFailoverURL("stomp", d.stomp), pid, n.dir, all.String(), others.String(), accepting)))
+`, n.number, os.Args[0], demoFailoverURL("stomp", d.stomp), pid, n.dir, all.String(), others.String(), accepting, demoConsole, demoPassword)))
 }
 
 // A lineWriter merges the output of several sources without mixing their lines.

@@ -17,8 +17,8 @@ import (
 )
 
 func passwordCommand() *cobra.Command {
-	c := &cobra.Command{Use: "password", Short: "Hash a password for use in a configuration file"}
-	c.AddCommand(passwordHashCommand())
+	c := &cobra.Command{Use: "password", Short: "Show or reset the generated login of the console, or hash a password"}
+	c.AddCommand(passwordShowCommand(), passwordResetCommand(), passwordHashCommand())
 	return c
 }
 

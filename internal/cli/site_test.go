@@ -134,6 +134,8 @@ func TestStandbyWithAnotherNameIsNotPromoted(t *testing.T) {
 		}
 		must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", console)
 	}
+	t.Setenv("ACTIVEMQ_WEB_USER", "admin")
+	t.Setenv("ACTIVEMQ_WEB_PASSWORD", "admin")
 	follow := `follow="http://` + address + `" followUser="admin" followPassword="admin"`
 	start(primary, "east", "", address)
 	defer quorate(t, "stop", "--data", primary)

@@ -168,7 +168,7 @@ func TestRolesWithoutLoginService(t *testing.T) {
 		got := "nobody"
 		if cfg.Console.Users == nil {
 			got = "broker"
-		} else if cfg.Console.Users.HasPassword("root", "pw") {
+		} else if _, err := cfg.Console.Users.Enter(access.Attempt{User: "root", Password: "pw"}); err == nil {
 			got = "realm"
 		}
 		if warned := strings.Contains(fmt.Sprint(report.Warnings()), "set loginService"); got != c.want || warned != (got == "nobody") {

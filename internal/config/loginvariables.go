@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/security/access"
@@ -86,13 +87,13 @@ func (l *loader) webUser(v loginVariables, name, password string) {
 	switch {
 	case strings.Contains(name, ":"):
 		f.Verdict, f.Reason = Refused, "HTTP does not allow a colon in a user name"
-	case password == "admin" && name == "admin", password == "user" && name == "user":
-		f.Warning, f.Reason = true, "a default login works only from this machine or container: choose another password"
+	case access.IsStock(password) && slices.ContainsFunc(l.target.cfg.Console.Ports, func(p ConsolePort) bool { return !isLoopback(p.Bind) }):
+		f.Warning, f.Reason = true, "the password is well known, so anybody who reaches the console port is its administrator"
 	case l.target.cfg.Console.Users != nil:
 		f.Warning, f.Reason = true, "this login replaces the console users that jetty.xml names"
 	}
 	l.report.add(f)
 	users := access.NewUsers()
-	users.Add(name, password, "admin,admins,user,users") // the roles in the stock files of ActiveMQ 5 and 6
+	users.AddChosen(name, password, "admin,admins,user,users") // the roles in the stock files of ActiveMQ 5 and 6
 	l.target.cfg.Console.Users = &access.Guard{Login: users}
 }

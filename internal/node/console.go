@@ -27,7 +27,7 @@ func (n *Node) serveConsole(ctx context.Context, m *model.Model) error {
 	var ports sync.WaitGroup
 	defer ports.Wait()
 	if len(n.cfg.Console.Ports) > 0 {
-		if warning := web.DefaultLoginWarning(n.realm.Load(), n.guard.Load()); warning != "" {
+		for _, warning := range web.LockedOut(n.realm.Load(), n.guard.Load()) {
 			n.log.Warn(warning)
 		}
 	}
@@ -83,6 +83,7 @@ func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *mo
 // consoleConfig returns the configuration that all ports share.
 func (n *Node) consoleConfig(m *model.Model) web.Config {
 	return web.Config{Model: m, Realm: n.realm.Load, Guard: n.guard.Load, Logger: n.log,
+		Generated: n.generated.accepts, Mixed: func() bool { return !n.storesRecords() },
 		Policy: n.cfg.Console.Policy, LatestPolicy: n.latestPolicy.Load, MaxConnections: n.files.console, Accepts: consolePorts(n.cfg.Console.Ports).accept}
 }
 

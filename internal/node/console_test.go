@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // consoleAddress starts a node with the beans in its jetty.xml, and returns the address of its console.
@@ -18,7 +19,7 @@ func consoleAddress(t *testing.T, dir, beans string) (*testNode, string) {
 	t.Helper()
 	ca.File(t, dir, "jetty.xml", []byte("<beans>"+beans+"</beans>"))
 	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<beans><broker dataDirectory=%q><transportConnectors>
-		<transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors></broker><import resource="jetty.xml"/></beans>`, dir)))
+		<transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors></broker><import resource="jetty.xml"/></beans>`, dir)), proc.ConsoleLogin...)
 	eventually(t, "the console is open", func() bool { return n.Status().Console != "" })
 	_, address, _ := strings.Cut(n.Status().Console, "://")
 	return n, address

@@ -62,6 +62,7 @@ func (n *Node) newManagement() replica.StreamHandler {
 func (n *Node) socketServer() *console.Server {
 	s := console.New(n, n.log)
 	s.Mount("/members", http.HandlerFunc(n.handleMembers))
+	n.generated.mount(s)
 	s.Mount("/api/", web.Local(n.model))
 	s.Wrap(func(h http.Handler) http.Handler { return n.withDrops(web.Forwarding(n.model, h)) })
 	return s

@@ -49,7 +49,8 @@ type Node struct {
 	guard        atomic.Pointer[access.Guard]     // nil if authentication is disabled
 	realm        atomic.Pointer[access.Guard]     // console users; nil if the console has none of its own
 	latestPolicy atomic.Pointer[webaccess.Policy] // see web.Config.LatestPolicy
-	ldapQueried  chan struct{}                    // closed after the first LDAP query for permissions
+	generated    generatedLogin
+	ldapQueried  chan struct{} // closed after the first LDAP query for permissions
 	space        diskSpace
 	repair       repairState
 	metrics      metrics
@@ -134,6 +135,7 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 	n.tokenKeys = oauth.NewCache(cfg.DataDir, log)
 	n.guard.Store(cfg.Access)
 	n.realm.Store(cfg.Console.Users)
+	n.generated.n = n
 	n.model = model.New(n, world.Now)
 	return n, nil
 }
@@ -148,6 +150,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.audit = audit.Open(n.cfg.Audit.File, n.cfg.Audit.Size, n.log)
 	defer n.audit.Close()
+	n.generated.load()
 	defer n.refreshTokenKeys(ctx)()
 	defer n.watchConfig(ctx)()
 	if follows, err := n.isStandby(); err != nil || follows {
@@ -182,6 +185,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("election", n.runElection)
 	run("management", func(ctx context.Context) error { return n.socketServer().Run(ctx, endpoint) })
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
+	run("console password", n.generated.publishLater)
 	run("history", n.recordHistory)
 	run("disk", n.retryDisk)
 	run("repair", n.runRepair)

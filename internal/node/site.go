@@ -82,6 +82,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	wg.Go(func() {
 		s := console.New(f, n.log)
 		s.Mount("/members", refusing(errStandby))
+		n.generated.mount(s)
 		s.Mount("/api/", web.Local(n.model))
 		s.Wrap(n.withDrops)
 		if err := s.Run(ctx, endpoint); err != nil {

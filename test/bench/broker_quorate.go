@@ -114,7 +114,7 @@ func (q *quorate) Start(dir string) error {
 		if !q.otherBuild { // an older build may not have this flag
 			argv = append(argv, "--console", q.console[i])
 		}
-		if err := q.start(d+".log", nil, argv...); err != nil {
+		if err := q.start(d+".log", proc.ConsoleLogin, argv...); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -269,7 +270,7 @@ func playQuorate(t *testing.T, scripts []string) []string {
 	}
 	b := newBatch(t, scripts)
 	cmd := exec.CommandContext(t.Context(), bin, "console", "--config", b.file, "--console", b.addresses["console"])
-	cmd.Env, cmd.Stderr = append(os.Environ(), "GOMAXPROCS=2"), os.Stderr
+	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), proc.ConsoleLogin, []string{"GOMAXPROCS=2"}), os.Stderr
 	run(t, cmd)
 	return b.play(t, func() []record { return consoleCounters(t, "http://admin:admin@"+b.addresses["console"]) })
 }

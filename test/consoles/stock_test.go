@@ -3,8 +3,10 @@ package consoles
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net"
 	"net/http"
@@ -17,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -169,6 +172,7 @@ func compare(t *testing.T, home string) {
 	if err != nil || !started {
 		t.Fatal("no comparison is possible: ", err)
 	}
+	choosePasswords(t, conf)
 	serve(t, home, ready, bin, "console", "--config", conf+"/activemq.xml", "--data", t.TempDir())
 	refused, stricter := 0, map[string]bool{}
 	for _, p := range probes() {
@@ -193,4 +197,32 @@ func compare(t *testing.T, home string) {
 		}
 	}
 	t.Logf("ActiveMQ refuses %d of %d requests. For admin, only Quorate refuses:\n%s", refused, len(theirs), strings.Join(slices.Sorted(maps.Keys(stricter)), "\n"))
+}
+
+// choosePasswords replaces the stock passwords with their hashes until the test ends. Quorate would otherwise refuse
+// every login, and so pass without applying any restriction.
+func choosePasswords(t *testing.T, conf string) {
+	for _, name := range []string{"jetty-realm.properties", "users.properties"} {
+		path := filepath.Join(conf, name)
+		stock, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		text := string(stock)
+		for _, user := range []string{"admin", "user"} {
+			hash, hashErr := access.Hash(user, access.LeastCost)
+			err = errors.Join(err, hashErr)
+			text = strings.NewReplacer("\n"+user+": "+user, "\n"+user+": "+hash, "\n"+user+"="+user, "\n"+user+"="+hash).Replace(text)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		write := func(content []byte) {
+			if err := os.WriteFile(path, content, 0o600); err != nil {
+				t.Error(err)
+			}
+		}
+		write([]byte(text))
+		t.Cleanup(func() { write(stock) })
+	}
 }

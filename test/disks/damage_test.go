@@ -107,7 +107,7 @@ func newDamageBench(t *testing.T, g *damageGroup, zk string) *damageBench {
 	var consoles []string
 	for i, n := range d.c.Nodes {
 		address := fmt.Sprintf("127.0.0.1:%d", ports[i])
-		n.Env, consoles = []string{"QUORATE_CONSOLE=" + address}, append(consoles, "http://"+address)
+		n.Env, consoles = append([]string{"QUORATE_CONSOLE=" + address}, proc.ConsoleLogin...), append(consoles, "http://"+address)
 	}
 	if g.standby {
 		d.standby = proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true, Extra: sizes}).Nodes[0]

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/node"
 	"github.com/quorate/quorate/internal/testkit/balances"
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // A running is a node that a scenario has started.
@@ -104,6 +105,9 @@ func command(args ...string) *exec.Cmd {
 
 func (n *running) startProcess(src config.Sources) error {
 	cmd := command("console", "--config", src.File)
+	if src.Flags["console"] != "off" {
+		cmd.Env = append(cmd.Env, proc.ConsoleLogin...)
+	}
 	for name, value := range src.Flags {
 		cmd.Args = append(cmd.Args, "--"+name+"="+value)
 	}

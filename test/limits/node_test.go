@@ -52,7 +52,7 @@ func start(t *testing.T) *node {
 	check(t, err)
 	defer log.Close()
 	cmd := exec.Command(binary, "console", "-c", file, "--data", filepath.Join(dir, "data"), "--console", n.web, "--memory", "320mb")
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), proc.ConsoleLogin...), log, log
 	check(t, cmd.Start())
 	n.pid = cmd.Process.Pid
 	t.Cleanup(func() {

@@ -40,6 +40,7 @@ func start(t *testing.T) string {
 	}
 	at := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
 	node := exec.CommandContext(ctx, bin, "console", "--data", t.TempDir(), "--console", at(0), "--stomp", at(1), "--openwire", at(2))
+	node.Env = append(node.Environ(), proc.ConsoleLogin...)
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ type User struct {
 	// Such a request can read but cannot change anything.
 	Foreign error
 
-	Record string // identifies the login for later checks; empty for the local socket and the default login
+	Record string // identifies the login for later checks; empty for the local socket
 }
 
 // ErrForbidden is returned when the user lacks the required role.

@@ -80,7 +80,7 @@ func Forwarded(cfg Config, socket http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		port, path := forward.CallerOf(r.Context()).Port, r.URL.Path
-		if port == forward.Socket && !strings.HasPrefix(path, "/api/") && path != "/members" && path != "/transfer" {
+		if port == forward.Socket && !strings.HasPrefix(path, "/api/") && !strings.HasPrefix(path+"/", "/members/") && path != "/transfer" {
 			closeWith(w, fmt.Errorf("%.100q is served only on the node's own management socket", path), http.StatusForbidden)
 			return
 		}

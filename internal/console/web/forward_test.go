@@ -101,11 +101,8 @@ func TestMasterDecides(t *testing.T) {
 	for _, name := range []string{"root", "op", "viewer", "gone"} {
 		users.Add(name, "pw", "admin")
 	}
-	for login, want := range map[string]int{"root:pw": 204, "op:pw": 403, "viewer:pw": 403, "gone:pw": 403, "admin:admin": 403} {
+	for login, want := range map[string]int{"root:pw": 204, "op:pw": 403, "viewer:pw": 403, "gone:pw": 403} {
 		cfg, realm := master.slaveConfig, &access.Guard{Login: users}
-		if login == "admin:admin" {
-			realm = nil
-		}
 		cfg.Policy, cfg.Guard, cfg.Realm = nil, nil, func() *access.Guard { return realm }
 		before := len(master.Changes())
 		code, body := (&testConsole{t: t}).listen(cfg).do(request{method: "POST", path: "/api/v1/queues/orders/pause", user: login})

@@ -42,7 +42,8 @@ type cachedLogin struct {
 	guard                 *access.Guard // the broker's users when the login was verified
 	realm                 *access.Guard // the console's users when the login was verified
 	verifiedAt, auditedAt time.Time
-	identity              *access.Identity // nil for defaultAdmin and without a login
+	identity              *access.Identity // nil for generatedAdmin and without a login
+	generated             bool             // the user is generatedAdmin
 }
 
 var digestKey = func() []byte {
@@ -61,14 +62,14 @@ func digestOf(name, password, from string) (d digest) {
 // loginID returns the key of a login in the loginCache.
 func loginID(r *http.Request, name, password string) digest {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	return digestOf(name, password, fmt.Sprint(host, isLocalRequest(r)))
+	return digestOf(name, password, host)
 }
 
 // errNoLogin is the response to a request without credentials.
-var errNoLogin = errors.New("authentication required: send a user name and password")
+var errNoLogin = errors.New("authentication required: send a user name and password. " + loginHint)
 
 // errLogin is the response to a failed login. The text does not reveal the cause.
-var errLogin = errors.New("user name or password is invalid")
+var errLogin = errors.New("user name or password is invalid, or the password is one of ActiveMQ's defaults. " + loginHint)
 
 // challenge responds with status 401 and asks the client to authenticate.
 func challenge(w http.ResponseWriter, r *http.Request, err error) {
@@ -87,10 +88,6 @@ func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 		return cachedLogin{}, errNoLogin
 	}
 	now, guard, realm := time.Now(), s.guard(), s.cfg.Realm()
-	if isDefaultLogin(name, password) && !isLocalRequest(r) {
-		s.rejectLogin(r, name, now, errDefaultLogin)
-		return cachedLogin{}, errDefaultLogin
-	}
 	id := loginID(r, name, password)
 	k, ok := s.logins.lookup(id, guard, realm, now)
 	if !ok {
@@ -98,13 +95,6 @@ func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 		if k, cause = s.verifyLogin(r, name, password, guard, realm, now); cause != nil {
 			s.rejectLogin(r, name, now, cause)
 			return cachedLogin{}, errLogin
-		}
-		if isDefaultLogin(name, password) { // passwords on an LDAP server cannot be checked at startup
-			s.warnOfDefault.Do(func() {
-				if DefaultLoginWarning(realm, guard) == "" {
-					s.cfg.Logger.Warn(defaultLoginWarning(password))
-				}
-			})
 		}
 		if !s.logins.add(id, k, now) {
 			s.cfg.Model.Changed(console.Change{User: k.user.Name, Source: r.RemoteAddr, Do: "login", On: "console"})
@@ -127,15 +117,11 @@ func (s *Server) guard() *access.Guard {
 func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, cause error) {
 	const longest = 200
 	name = fmt.Sprintf("%.*s", longest, name)
-	text := "Login refused"
-	if errors.Is(cause, errDefaultLogin) {
-		text += ": " + cause.Error()
-	}
 	args := []any{"user", name, "remote", r.RemoteAddr, "protocol", s.cfg.Scheme}
 	if no, ok := errors.AsType[*access.Refusal](cause); ok && no.By != "" {
 		args = append(args, "error", no.By)
 	}
-	s.cfg.Logger.Warn(text, args...)
+	s.cfg.Logger.Warn("Login refused", args...)
 	s.cfg.Model.Changed(console.Change{User: name, Source: r.RemoteAddr, Do: "login refused", On: "console"})
 	timer := time.NewTimer(time.Until(started.Add(s.logins.failures.Add(r.RemoteAddr, started))))
 	defer timer.Stop()
@@ -145,20 +131,24 @@ func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, ca
 	}
 }
 
-// verifyLogin checks credentials against the console's realm, and then against the broker's users.
+// verifyLogin checks credentials against the generated login, the console's realm, and then the broker's users.
 // The error is for the log and must not reach the client.
 func (s *Server) verifyLogin(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k cachedLogin, cause error) {
 	k.guard, k.realm = guard, realm
-	if realm == nil && guard == nil { // no users are configured
-		if name != "admin" || password != "admin" {
-			return k, errLogin
+	if name == GeneratedUser && s.cfg.Generated(password) {
+		k = generatedAdmin
+		if s.cfg.Mixed != nil && s.cfg.Mixed() {
+			k.user.Record = recordOf04(guard, realm)
 		}
-		return defaultAdmin, nil
+		return k, nil
 	}
 	a := access.Attempt{User: name, Password: password, Suspect: s.logins.failures.Suspect(r.RemoteAddr, now), Gone: r.Context().Done()}
 	cause = errLogin
 	if realm != nil {
 		id, err := realm.Enter(a)
+		if err == nil && realm.UsesStock(a) {
+			err = errStockPassword
+		}
 		if err == nil && id.Proven() {
 			k.identify(id, true)
 			return k, nil
@@ -172,12 +162,12 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 	if err != nil || !id.Proven() { // anonymous and guest logins cannot use the console
 		return k, withReason(cause, err)
 	}
+	if hasRole(id) && guard.UsesStock(a) {
+		return k, errStockPassword
+	}
 	k.identify(id, false)
 	return k, nil
 }
-
-// defaultAdmin is the only user of a node without configured users.
-var defaultAdmin = cachedLogin{user: model.User{Name: "admin", Role: model.Admin, Client: true}, groups: []string{"admin", "admins"}}
 
 // identify sets the user of a login.
 func (k *cachedLogin) identify(id *access.Identity, inRealm bool) {
@@ -204,6 +194,9 @@ func (k *cachedLogin) expiry() (at time.Time, closes bool) {
 // renewLogin returns the current permissions of an earlier login, by the rules for a client's open connection. It verifies no
 // credential, so failed logins and slow servers cannot delay a revocation.
 func (s *Server) renewLogin(earlier *cachedLogin) (cachedLogin, error) {
+	if earlier.generated {
+		return *earlier, nil
+	}
 	k := cachedLogin{guard: s.guard(), realm: s.cfg.Realm()}
 	guard, inRealm := k.guard, strings.HasPrefix(earlier.user.Record, ofRealm)
 	if inRealm {
@@ -214,8 +207,6 @@ func (s *Server) renewLogin(earlier *cachedLogin) (cachedLogin, error) {
 			k.identify(id, inRealm)
 			return k, nil
 		}
-	} else if earlier.user.Name == defaultAdmin.user.Name && earlier.identity == nil && k.guard == nil && k.realm == nil {
-		return defaultAdmin, nil
 	}
 	return k, errLogin
 }
@@ -242,12 +233,13 @@ func (k *cachedLogin) resume(record string) bool {
 // ofRealm starts the model.User.Record of a user of the console's realm.
 const ofRealm = "realm "
 
-// recordedLogin returns the current permissions for a model.User.Record or the name of defaultAdmin, and reports
-// whether that user can still log in.
+// recordedLogin returns the current permissions for a model.User.Record, and reports whether that user can still
+// log in. Release 0.4 has recorded only the name of its default user, who existed while no users were configured.
 func (s *Server) recordedLogin(record string) (cachedLogin, bool) {
 	k := cachedLogin{guard: s.guard(), realm: s.cfg.Realm()}
-	if record == defaultAdmin.user.Name && k.guard == nil && k.realm == nil {
-		return defaultAdmin, true
+	noUsers := k.guard == nil && k.realm == nil
+	if record == ofGenerated || record == GeneratedUser && noUsers {
+		return generatedAdmin, true
 	}
 	known := k.resume(record)
 	return k, known
@@ -310,7 +302,7 @@ func roleOf(id *access.Identity, roles map[string]model.Role) model.User {
 
 // lookup returns a cached login. It ignores an entry that has expired, or that was verified before
 // the users of the broker or the console were reloaded. A token is always verified again, because its
-// key may have been withdrawn.
+// key may have been withdrawn. So is the generated login, which may have been reset.
 func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (cachedLogin, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -319,7 +311,7 @@ func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (
 		return cachedLogin{}, false
 	}
 	expires, _ := k.expiry()
-	return *k, expires.IsZero()
+	return *k, expires.IsZero() && !k.generated
 }
 
 // add caches a login, and reports whether the login was already audited within loginAuditInterval.

@@ -38,18 +38,6 @@ func checkOrigin(r *http.Request) error {
 	return fmt.Errorf("%w: Origin or Referer is %q, which does not match the host %s", model.ErrForeign, from, r.Host)
 }
 
-// isLocalRequest reports whether a request appears to come directly from this machine. It returns
-// false for DNS rebinding, for a proxy that adds a forwarding header, and for HTTP/1.0, which nginx
-// uses by default as a proxy. It cannot detect every proxy.
-func isLocalRequest(r *http.Request) bool {
-	for _, h := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
-		if r.Header.Get(h) != "" {
-			return false
-		}
-	}
-	return r.ProtoAtLeast(1, 1) && isLoopback(r.RemoteAddr) && isLoopback(r.Host)
-}
-
 // isLoopback reports whether a host, with or without a port, is this machine.
 func isLoopback(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {

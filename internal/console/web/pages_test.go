@@ -124,7 +124,7 @@ func TestPagesDeleteOnlyTheConfirmedMessagesOfTheBin(t *testing.T) {
 
 func TestPagesOfferAnOperatorOnlyTheBinEntriesOfExistingQueues(t *testing.T) {
 	page, users := openBrowser(t), access.NewUsers()
-	users.Add("admin", "admin", "operator") // the browser's login
+	users.AddChosen("admin", "admin", "operator") // the browser's login
 	s := openFor(t, users, nil, func(c *master.Config) { c.Bin = master.Bin{Keep: time.Hour} })
 	for _, name := range []string{"kept", "gone"} {
 		s.Send(t, name, "1")

@@ -51,7 +51,7 @@ func mapping(paths, roles, authenticate, settings string) string {
 func restrictedBy(t *testing.T, beans, jolokia string) *restricted {
 	t.Helper()
 	dir := t.TempDir()
-	ca.File(t, dir, "realm", []byte("root: pw, admin\nop: pw, operator, user\nviewer: pw, user\nmon: pw, monitor\nadmin: admin, admin\nAdmin: admin, admin\n"))
+	ca.File(t, dir, "realm", []byte("root: pw, admin\nop: pw, operator, user\nviewer: pw, user\nmon: pw, monitor\n"))
 	ca.File(t, dir, "jetty.xml", []byte(`<beans><bean class="org.eclipse.jetty.security.HashLoginService"><property name="config" value="${activemq.conf}/realm"/></bean>`+beans+`</beans>`))
 	ca.File(t, dir, "jolokia-access.xml", []byte("<restrict>"+jolokia+"</restrict>"))
 	cfg, _, err := config.Load(config.Sources{File: ca.File(t, dir, "activemq.xml", []byte(`<beans><broker/><import resource="jetty.xml"/></beans>`))})
@@ -323,27 +323,6 @@ func TestConstraintOnACommandCoversEveryWay(t *testing.T) {
 		if _, body := s.send(exchange{user: "root", request: read, node: node}); !strings.Contains(body, "Uptime") {
 			t.Errorf("the agent has not received the body: %s", body)
 		}
-	}
-}
-
-func TestDefaultLoginIsLocal(t *testing.T) {
-	s := restrictedBy(t, "", "")
-	s.expect(by("admin:admin", "GET /api/v1/me", 200))
-	for _, e := range []exchange{{user: "admin:admin", from: "192.0.2.1"}, {user: "Admin:admin", from: "192.0.2.2"}, {user: "admin:admin", version: "1.0"}} {
-		e.request = "GET /api/v1/me"
-		if status, body := s.send(e); status != 401 || !strings.Contains(body, "Set a password in") {
-			t.Errorf("%+v: got %d: %s", e, status, body)
-		}
-	}
-	for password, warns := range map[string]bool{"admin": true, "other": false} {
-		users := access.NewUsers()
-		users.Add("admin", password, "admins")
-		if got := web.DefaultLoginWarning(nil, &access.Guard{Login: users}); strings.Contains(got, "proxy") != warns {
-			t.Errorf("with the password %s the warning is %q", password, got)
-		}
-	}
-	if web.DefaultLoginWarning(nil, nil) == "" {
-		t.Error("got no warning although no users are configured")
 	}
 }
 

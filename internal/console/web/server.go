@@ -42,6 +42,11 @@ type Config struct {
 	Scheme string               // http or https, as clients see it
 	Logger *slog.Logger
 
+	// Generated reports whether a password is that of the generated login. nil accepts none.
+	Generated func(password string) bool
+	// Mixed reports whether the cluster may have nodes of release 0.4. nil means that it has none.
+	Mixed func() bool
+
 	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil means none
 	// LatestPolicy returns the restrictions that the files had when the users were last reloaded. They apply in
 	// addition to Policy. The function and its result may be nil.
@@ -66,8 +71,7 @@ type Server struct {
 	queue  *connQueue
 	logins loginCache
 
-	established   atomic.Int64 // connections that have passed the login
-	warnOfDefault sync.Once
+	established atomic.Int64 // connections that have passed the login
 
 	busy struct { // read-locked by each running request
 		sync.RWMutex
@@ -79,6 +83,9 @@ func (cfg Config) withDefaults() Config {
 	cfg.Policy = cmp.Or(cfg.Policy, &webaccess.Policy{})
 	if cfg.Realm == nil {
 		cfg.Realm = func() *access.Guard { return nil }
+	}
+	if cfg.Generated == nil {
+		cfg.Generated = func(string) bool { return false }
 	}
 	if cfg.LatestPolicy == nil {
 		cfg.LatestPolicy = func() *webaccess.Policy { return nil }

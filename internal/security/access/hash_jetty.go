@@ -59,13 +59,3 @@ func hashAs(scheme, password string) string {
 	}
 	return password
 }
-
-// HasPassword reports whether a user who is defined in a local file has the given password. It does
-// not query an LDAP server, so it causes no failed login there.
-func (g *Guard) HasPassword(user, password string) bool {
-	if g == nil || g.Login == nil {
-		return false
-	}
-	a, known := g.Login.accounts()[user]
-	return known && a.secret.matches(&Attempt{User: user, Password: password})
-}

@@ -20,6 +20,7 @@ type secret struct {
 	digest digest // HMAC of a plain-text password
 	hash   string // bcrypt hash, if the file has one instead of the password
 	scheme string // Jetty hash scheme, in which case digest is the HMAC of that hash
+	chosen bool   // see Users.AddChosen
 }
 
 type digest [sha256.Size]byte

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -78,6 +79,9 @@ func (n *Node) Start() error {
 	// Kill the node when the test process exits for any reason.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	cmd.Env = append(append(os.Environ(), "QUORATE_SECURE="), n.Env...) // a node would refuse the tests' variable as an unknown restriction
+	if slices.Contains(n.Args, "--console") {
+		cmd.Env = slices.Concat(ConsoleLogin, cmd.Env) // the last value of a variable applies
+	}
 	if n.LongTimeouts {
 		cmd.Env = append(cmd.Env, orders.LongTimeouts+"=1")
 	}
@@ -275,3 +279,6 @@ func Cleanup(t testing.TB, nodes []*Node) {
 		}
 	})
 }
+
+// ConsoleLogin has the variables that choose the console login admin/admin. Start sets them for a node with the flag --console.
+var ConsoleLogin = []string{"ACTIVEMQ_WEB_USER=admin", "ACTIVEMQ_WEB_PASSWORD=admin"}

@@ -1,0 +1,131 @@
+// Package password keeps the generated password of the console's administrator.
+//
+// A node stores the password in a file that only its own user can read. The cluster stores only a hash,
+// in a [Record], so the log, a backup and a standby site do not reveal the password. A node accepts the
+// password in its file and those in the record. It therefore needs no quorum to generate or check a
+// password, and publishes the hash as soon as it can.
+//
+// The record can have several hashes: if no running node has a copy of the password, as after a
+// restore, a node adds another one. A reset begins a new generation, which replaces all earlier passwords.
+package password
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/storage/disk"
+)
+
+// A Secret is a generated password. The zero value stands for none.
+type Secret struct {
+	Password   string `json:"password"`
+	Generation int64  `json:"generation"`
+}
+
+// A Record lists the passwords of one generation. They have 130 random bits, so a fast hash suffices.
+type Record struct {
+	Generation int64    `json:"generation"`
+	Hashes     []string `json:"hashes"` // SHA-256, in hexadecimal
+}
+
+// ParseRecord decodes the result of [Record.String]. An empty text is a record without passwords.
+func ParseRecord(text string) (Record, error) {
+	var r Record
+	if text == "" {
+		return r, nil
+	}
+	if err := json.Unmarshal([]byte(text), &r); err != nil {
+		return Record{}, fmt.Errorf("decode the record of the console's password: %w", err)
+	}
+	return r, nil
+}
+
+// String encodes the record.
+func (r Record) String() string {
+	text, _ := json.Marshal(r) // cannot fail for numbers and strings
+	return string(text)
+}
+
+// Merge returns the passwords of the later generation, or those of both records if their generations are equal.
+func (r Record) Merge(o Record) Record {
+	switch {
+	case o.Generation > r.Generation:
+		return o
+	case o.Generation < r.Generation:
+		return r
+	}
+	all := slices.Concat(r.Hashes, o.Hashes)
+	slices.Sort(all)
+	return Record{Generation: r.Generation, Hashes: slices.Compact(all)}
+}
+
+// Accepts reports whether the record lists a password.
+func (r Record) Accepts(password string) bool { return slices.Contains(r.Hashes, hashOf(password)) }
+
+// Another returns a new password that is valid beside those of the record.
+func (r Record) Another() Secret { return Secret{Password: rand.Text(), Generation: r.Generation} }
+
+// Replacement returns a new password that replaces those of the record. Its generation is derived from the time, so
+// that it also replaces a password of which this node has not heard.
+func (r Record) Replacement(now time.Time) Secret {
+	return Secret{Password: rand.Text(), Generation: max(r.Generation+1, now.UnixMilli())}
+}
+
+// Record returns the record that lists only s.
+func (s Secret) Record() Record {
+	if s.Password == "" {
+		return Record{}
+	}
+	return Record{Generation: s.Generation, Hashes: []string{hashOf(s.Password)}}
+}
+
+func hashOf(password string) string {
+	sum := sha256.Sum256([]byte(password))
+	return hex.EncodeToString(sum[:])
+}
+
+// fileName is the name of the password's file in the data directory.
+const fileName = "console.password"
+
+// Load reads the password in dir. It returns the zero value if there is none.
+func Load(dir string) (Secret, error) {
+	var s Secret
+	path := filepath.Join(dir, fileName)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &s)
+	}
+	if err != nil {
+		return Secret{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	return s, nil
+}
+
+// Save replaces the password in dir. Only the process's user can read the file.
+func (s Secret) Save(dir string) error {
+	f, err := os.CreateTemp(dir, fileName+"-*"+disk.TempSuffix)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), filepath.Join(dir, fileName))
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return disk.SyncDir(vfs.Default, dir)
+}
