@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -32,12 +33,18 @@ type Options struct {
 	// for all of its ports, or "*" for any origin. Clients that send no Origin header, which are
 	// not browsers, are always accepted.
 	Origins []string
+	// Names returns the server's DNS names, given the address that a client has reached. A page from another
+	// public name does not count as the server's own, because of DNS rebinding. Names may be nil.
+	Names func(local netip.Addr) []string
 }
 
 // Accept performs the opening handshake on conn. The caller must enforce a timeout. On error, any
 // HTTP response has already been sent, and the caller must close conn.
 func Accept(conn net.Conn, o Options) (*Conn, error) {
 	h := handshake{o: o}
+	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok {
+		h.local = local.AddrPort().Addr().Unmap()
+	}
 	_, err := ws.Upgrader{
 		ProtocolCustom:  h.protocol,
 		OnHost:          func(host []byte) error { h.host = string(host); return nil },
@@ -62,6 +69,10 @@ type handshake struct {
 	host, origin string
 	requested    string // value of the Sec-WebSocket-Protocol header
 	chosen       string
+
+	local   netip.Addr // the server's address
+	browser bool       // according to User-Agent, which a page cannot change
+	proxied bool       // a proxy has added a header, which a page cannot do
 }
 
 // protocol selects the most preferred of the subprotocols that the client requests.
@@ -82,8 +93,13 @@ func (h *handshake) protocol(header []byte) (string, bool) {
 }
 
 func (h *handshake) header(name, value []byte) error {
-	if strings.EqualFold(string(name), "Origin") {
+	switch strings.ToLower(string(name)) {
+	case "origin":
 		h.origin = string(value)
+	case "user-agent":
+		h.browser = strings.HasPrefix(string(value), "Mozilla/")
+	case "forwarded", "x-forwarded-for", "x-real-ip":
+		h.proxied = true
 	}
 	return nil
 }
@@ -117,8 +133,9 @@ func (h *handshake) originAllowed() bool {
 	if err != nil || page.Hostname() == "" {
 		return false
 	}
+	hasPage := func(host string) bool { return strings.EqualFold(host, page.Hostname()) }
 	own := (&url.URL{Host: h.host}).Hostname()
-	return slices.ContainsFunc(append([]string{own}, h.o.Origins...), func(host string) bool { return strings.EqualFold(host, page.Hostname()) })
+	return slices.ContainsFunc(h.o.Origins, hasPage) || hasPage(own) && !h.mayBeRebound(page)
 }
 
 // Refusal returns the HTTP response for a client that is rejected because of a connection limit.

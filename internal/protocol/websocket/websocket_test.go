@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -67,6 +68,42 @@ func TestRefused(t *testing.T) {
 				t.Errorf("%s %s, want %d with %q", resp.Status, body, c.status, c.says)
 			}
 		})
+	}
+}
+
+// A page whose host is that of its request is refused only if a stranger's web site could have that host.
+func TestDNSRebinding(t *testing.T) {
+	const browser = "User-Agent: Mozilla/5.0"
+	for _, c := range []struct {
+		origin, local, headers string
+		want                   bool
+	}{
+		{"http://stranger.example", "10.0.0.1", browser, false},
+		{"http://stranger.example.", "127.0.0.1", browser, false},
+		{"http://stranger.example", "127.0.0.1", "", false},
+		{"http://10.0.0.1.stranger.example", "10.0.0.1", browser, false},
+		{"http://alias.example", "10.0.0.1", "", true},
+		{"http://alias.example", "127.0.0.1", browser + "\nX-Forwarded-For: 10.0.0.2", true},
+		{"https://alias.example", "10.0.0.1", browser, true},
+		{"http://listed.example", "10.0.0.1", browser, true},
+		{"http://Node1.example", "10.0.0.1", browser, true},
+		{"http://localhost", "127.0.0.1", browser, true},
+		{"http://mq.shop.svc", "10.0.0.1", browser, true},
+		{"http://10.0.0.1", "10.0.0.1", browser, true},
+		{"http://[::1]", "::1", browser, true},
+	} {
+		_, host, _ := strings.Cut(c.origin, "//")
+		o := Options{Origins: []string{"listed.example"}, Names: func(netip.Addr) []string { return []string{"node1.example."} }}
+		h := handshake{o: o, host: host + ":61614", origin: c.origin, local: netip.MustParseAddr(c.local)}
+		for line := range strings.Lines(c.headers) {
+			name, value, _ := strings.Cut(line, ": ")
+			if err := h.header([]byte(name), []byte(value)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := h.originAllowed(); got != c.want {
+			t.Errorf("%+v: allowed is %v", c, got)
+		}
 	}
 }
 
