@@ -39,9 +39,10 @@ func (q *connQueue) Addr() net.Addr { return &net.TCPAddr{} }
 // A servedConn is a connection that signals when the http.Server closes it.
 type servedConn struct {
 	net.Conn
-	closed chan struct{}
-	once   sync.Once
-	state  atomic.Int32
+	accepted net.Conn // the transport's connection, which Conn may wrap
+	closed   chan struct{}
+	once     sync.Once
+	state    atomic.Int32
 
 	serving atomic.Bool  // the header of a request has been read, and the response is incomplete
 	ahead   bytes.Buffer // the bytes that followed a running request
@@ -88,6 +89,13 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
+// announceKeys adds the cluster's keys to a response for another site.
+func (s *Server) announceKeys(h http.Header, r *http.Request) {
+	if c, ok := r.Context().Value(connKey{}).(*servedConn); ok && s.cfg.Sites != nil {
+		s.cfg.Sites.Announce(h, c.Conn)
+	}
+}
+
 // establish marks the request's connection as authenticated and notifies the transport. It returns
 // false if the connection would use a slot that is reserved for health checks.
 func (s *Server) establish(ctx context.Context) bool {
@@ -100,7 +108,7 @@ func (s *Server) establish(ctx context.Context) bool {
 		s.established.Add(-1)
 		return false
 	}
-	if port, ok := c.Conn.(interface{ Established() }); ok {
+	if port, ok := c.accepted.(interface{ Established() }); ok {
 		port.Established()
 	}
 	return true

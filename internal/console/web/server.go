@@ -25,6 +25,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/forward"
 	"github.com/quorate/quorate/internal/console/jolokia"
@@ -54,6 +55,8 @@ type Config struct {
 	// MaxConnections limits the number of authenticated connections; 0 means unlimited. The port
 	// must accept [HealthReserve] additional connections, so that health checks can always connect.
 	MaxConnections int
+	// Sites, if set, lets the nodes of another site use TLS on a port for plain HTTP.
+	Sites *sitelink.Server
 	// Loopback is set if the port listens only on the loopback interface.
 	Loopback bool
 	// Accepts returns an error if no port of this node would accept the client of a forwarded request.
@@ -134,7 +137,14 @@ func (s *Server) Run(ctx context.Context) {
 
 // Serve serves one connection. It returns when the connection is closed or ctx is done.
 func (s *Server) Serve(ctx context.Context, conn net.Conn) {
-	c := &servedConn{Conn: conn, closed: make(chan struct{})}
+	c := &servedConn{Conn: conn, accepted: conn, closed: make(chan struct{})}
+	if s.cfg.Sites != nil {
+		var err error
+		if c.Conn, err = s.cfg.Sites.Accept(ctx, conn); err != nil {
+			s.cfg.Logger.Debug("Console connection closed before its first request", "remote", conn.RemoteAddr(), "error", err)
+			return
+		}
+	}
 	defer func() {
 		if c.state.Swap(ended) == counted {
 			s.established.Add(-1)
@@ -196,6 +206,7 @@ func (s *Server) withSecurityHeaders(next http.Handler) http.Handler {
 		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
+		s.announceKeys(h, r)
 		for _, header := range s.cfg.Policy.Headers {
 			if header.Path.Matches(r.URL.Path) {
 				h.Set(header.Name, header.Value)
