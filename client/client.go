@@ -249,7 +249,7 @@ func (c *Client) activate(l *connection) {
 	}
 	refused := c.resend(l)
 	c.mu.conn = l
-	c.mu.stats.Address = l.address
+	c.mu.stats.Address, c.mu.stats.Inactivity = l.address, l.inactivity
 	c.mu.stats.Connects++
 	l.number = int(c.mu.stats.Connects)
 	close(c.mu.connected)

@@ -23,6 +23,7 @@ type connection struct {
 	// Negotiated during the login.
 	readTimeout     time.Duration // the connection fails after this long without input; 0 means never
 	beatInterval    time.Duration // interval of outgoing heart-beats; 0 means none
+	inactivity      time.Duration // see Stats.Inactivity
 	heartbeat       []byte
 	shutdownCommand []byte // written just before a clean close
 

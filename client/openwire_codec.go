@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
@@ -65,7 +66,10 @@ func (c *openwireCodec) negotiate() error {
 	if err != nil {
 		return err
 	}
-	c.conn.readTimeout, c.conn.beatInterval = agreed.Inactivity, agreed.Inactivity/3
+	if c.conn.inactivity = agreed.Inactivity; agreed.Inactivity > 0 {
+		// A broker's shorter offer speeds up the keep-alives, but does not override the application's timeout.
+		c.conn.readTimeout, c.conn.beatInterval = time.Duration(local.MaxInactivityDuration)*time.Millisecond, agreed.Inactivity/3
+	}
 	c.conn.heartbeat, c.conn.shutdownCommand = agreed.KeepAlive, agreed.Shutdown
 	return nil
 }

@@ -16,6 +16,9 @@ type Stats struct {
 	LongestGapAt time.Time
 	// Gap is how long the client has currently been waiting for the next confirmation.
 	Gap time.Duration
+	// Inactivity is the wireFormat.maxInactivityDuration of the latest connection: the smaller of the
+	// client's and the broker's. It is 0 with STOMP, or if one side has disabled it.
+	Inactivity time.Duration
 }
 
 // Stats returns a snapshot of the client's statistics.

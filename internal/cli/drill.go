@@ -30,6 +30,9 @@ const (
 	drillDrain    = 30 * time.Second // limit for in-flight messages to arrive at the end
 	drillMaxRate  = 1000             // messages per second
 	drillMaxWatch = time.Hour        // limit for --watch
+
+	drillMaxGap       = 3 * time.Second  // default of --max-gap
+	drillMaxSilentGap = 10 * time.Second // replaces drillMaxGap if the operator's fault may silence a node
 )
 
 // A drillRun holds the flags and the state of one run of the drill command.
@@ -59,6 +62,9 @@ a node is restarted or killed. The command then prints a score: the longest inte
 the numbers of lost, duplicated and reordered messages. It deletes the queue at the end, even
 after Ctrl-C. The exit status is 1 if the drill fails.
 
+Over OpenWire, which is the default, the test clients wait for a silent node as long as
+ActiveMQ's Java client does at worst. The score therefore shows what a Java application sees.
+
 A drill affects all clients, and killing the master loses non-persistent messages. The command
 refuses to run while a node is missing.
 
@@ -79,7 +85,8 @@ refuses to run while a node is missing.
 	periodVar(f, &d.watch, "watch", 0, "inject no fault and measure for this long, while you restart or kill a node yourself")
 	f.StringVar(&d.kill, "kill", "", "send SIGKILL to the local node with this data `directory`")
 	f.Float64Var(&d.rate, "rate", 50, fmt.Sprintf("messages per second, at most %d", drillMaxRate))
-	periodVar(f, &d.maxGap, "max-gap", 3*time.Second, "fail the drill if no message is confirmed or delivered for longer than this")
+	periodVar(f, &d.maxGap, "max-gap", 0, fmt.Sprintf("fail the drill if no message is confirmed or delivered for longer than this; the default is %v, or %v with --watch or --restart",
+		drillMaxGap, drillMaxSilentGap))
 	periodVar(f, &d.timeout, "timeout", 2*time.Minute, "time limit for injecting the fault and for service to resume")
 	f.BoolVar(&d.force, "force", false, "run even if a node is down or the drill will interrupt service")
 	f.BoolVar(&d.asJSON, "json", false, "print the score as JSON, and progress to standard error")
@@ -96,6 +103,11 @@ func (d *drillRun) run(c *cobra.Command) error {
 		return usagef("--rate %v: must be more than 0 and at most %d", d.rate, drillMaxRate)
 	case d.watch < 0 || d.watch > drillMaxWatch:
 		return usagef("--watch %v: must be between 0 and %v", d.watch, drillMaxWatch)
+	}
+	if !c.Flags().Changed("max-gap") {
+		if d.maxGap = drillMaxGap; d.watch > 0 || d.restart != "" {
+			d.maxGap = drillMaxSilentGap
+		}
 	}
 	if d.kill != "" && d.file == "" && len(d.data) == 0 {
 		d.data = []string{d.kill}
@@ -251,6 +263,16 @@ func (d *drillRun) saveScore(s *drill.Score) error {
 	return drill.AppendHistory(file, s)
 }
 
+func javaTimeoutText(s *drill.Score) string {
+	switch {
+	case s.JavaTimeout == nil:
+		return "not measured over STOMP"
+	case *s.JavaTimeout == 0:
+		return "never, because the inactivity check is off"
+	}
+	return "within " + drill.Seconds(*s.JavaTimeout).String()
+}
+
 // printScore prints the score and whether the drill passed.
 func printScore(out io.Writer, s *drill.Score) error {
 	paint := paintFor(out)
@@ -258,6 +280,7 @@ func printScore(out io.Writer, s *drill.Score) error {
 	rows := [][]string{
 		{"longest gap without a confirmation", drill.Seconds(s.ConfirmGap).String()},
 		{"longest gap without a delivery", drill.Seconds(s.DeliveryGap).String()},
+		{"a Java client leaves a silent node", javaTimeoutText(s)},
 		{"sent", count(s.Sent)},
 		{"confirmed", count(s.Confirmed)},
 		{"unknown", count(s.Unknown)},

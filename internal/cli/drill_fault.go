@@ -75,13 +75,14 @@ func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error)
 	return err == nil && st.Master != "", err
 }
 
-// drillURL builds the failover URL of the drill's client. The client uses STOMP, or OpenWire if no
-// connector accepts STOMP.
+// drillURL builds the failover URL of the drill's client. The client uses OpenWire, as Java
+// applications do. It falls back on STOMP if the OpenWire addresses are unknown or require TLS.
 func drillURL(answers []console.Status) (string, error) {
-	if len(connectorsFor(bestInformed(answers), "stomp")) > 0 {
+	url, err := failoverURL(answers, "tcp", "--broker-url")
+	if err != nil && len(connectorsFor(bestInformed(answers), "stomp")) > 0 {
 		return failoverURL(answers, "stomp", "--broker-url")
 	}
-	return failoverURL(answers, "tcp", "--broker-url")
+	return url, err
 }
 
 // connectorsFor returns the connectors of a node that accept the protocol of a URL scheme.

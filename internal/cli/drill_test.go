@@ -104,13 +104,15 @@ func TestDrillRefuses(t *testing.T) {
 	}
 	const overSTOMP = "failover:(stomp://127.0.0.1:61613,stomp://h2:61613,stomp://h3:61613)"
 	amqp := console.Connector{Address: ":5672", Speaks: []string{"amqp"}}
+	stomp := console.Connector{Address: ":61613", Speaks: []string{"stomp"}}
 	openWire := console.Connector{Address: ":61616", Speaks: []string{"tcp"}}
 	for _, c := range []struct {
 		connectors []console.Connector
 		want       string
 	}{
-		{[]console.Connector{amqp, openWire, {Address: ":61613", Speaks: []string{"stomp"}}}, overSTOMP},
-		{[]console.Connector{amqp, openWire}, "failover:(tcp://127.0.0.1:61616,tcp://h2:61616,tcp://h3:61616)"},
+		{[]console.Connector{amqp, stomp}, overSTOMP},
+		{[]console.Connector{{Address: ":61617", Speaks: []string{"tcp"}, TLS: true}, stomp}, overSTOMP},
+		{[]console.Connector{amqp, stomp, openWire}, "failover:(tcp://127.0.0.1:61616,tcp://h2:61616,tcp://h3:61616)"},
 	} {
 		node.Connectors = c.connectors
 		if url, err := drillURL([]console.Status{node}); err != nil || url != c.want {
@@ -120,7 +122,7 @@ func TestDrillRefuses(t *testing.T) {
 }
 
 func TestScoreIsPrinted(t *testing.T) {
-	s := drill.Score{Drill: "abc", Fault: "transfer", ConfirmGap: 0.0412, DeliveryGap: 0.06, MaxGap: 3, Sent: 400, Confirmed: 400, MasterBefore: "h1:61619", MasterAfter: "h2:61619"}
+	s := drill.Score{Drill: "abc", Fault: "transfer", ConfirmGap: 0.0412, DeliveryGap: 0.06, MaxGap: 3, JavaTimeout: new(6.0), Sent: 400, Confirmed: 400, MasterBefore: "h1:61619", MasterAfter: "h2:61619"}
 	var out bytes.Buffer
 	s.Evaluate(nil)
 	if err := printScore(&out, &s); err != nil {

@@ -21,7 +21,8 @@ func verdictOn(t *testing.T, key, content string) Verdict {
 // A protocol-specific key is honoured on connectors that support the protocol, and ignored on the
 // others.
 func TestKeysOfOtherProtocols(t *testing.T) {
-	values := map[string]string{"protocols": "stomp", "allowedOrigins": "shop.example", "activeMQSubscriptionPrefetch": "5"}
+	values := map[string]string{"protocols": "stomp", "allowedOrigins": "shop.example", "activeMQSubscriptionPrefetch": "5",
+		"maxInactivityDuration": "5000", "maxInactivityDurationInitalDelay": "5000"}
 	for _, p := range protocolKeys {
 		for name := range strings.FieldsSeq(p.keys) {
 			k := keyNamed("connector." + name)

@@ -159,9 +159,9 @@ type Connector struct {
 	SocketBuffer   int64         // bytes in each direction; 0 means the system default
 
 	// For OpenWire.
-	Inactivity    time.Duration // inactivity timeout; 0 disables it
-	InitialDelay  time.Duration // delay before a client starts its inactivity monitor
-	UpdateClients bool          // send the addresses of all nodes to clients
+	Inactivity    *time.Duration // nil if not set; 0 disables the inactivity checks
+	InitialDelay  time.Duration  // delay before a client starts its inactivity monitor; 0 if not set
+	UpdateClients bool           // send the addresses of all nodes to clients
 	TightEncoding bool
 	Cache         bool
 	Version       int  // highest OpenWire version offered

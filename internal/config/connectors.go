@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
@@ -99,7 +100,7 @@ func (l *loader) connector(e *element, path string) {
 		c.Allow, c.Deny = nil, nil
 	}
 	if !c.monitored {
-		c.Inactivity = 0
+		c.Inactivity = new(time.Duration)
 	}
 	if err == nil && len(c.Speaks) > 0 {
 		l.target.cfg.Transports = append(l.target.cfg.Transports, c)

@@ -60,7 +60,7 @@ func TestConnectorOptions(t *testing.T) {
 		"&amp;wireFormat.maxInactivityDurationInitalDelay=8000&amp;wireFormat.tightEncodingEnabled=false&amp;wireFormat.cacheEnabled=false&amp;wireFormat.version=9"+
 		"&amp;allowLinkStealing=true&amp;protocolDetectionTimeOut=2000", `updateClusterClients="true"`), nil)
 	c := cfg.Transports[0]
-	if c.MaxConnections != 7 || c.MaxFrameSize != 5000 || c.Inactivity != 9*time.Second || c.InitialDelay != 8*time.Second || c.TightEncoding || c.Cache ||
+	if c.MaxConnections != 7 || c.MaxFrameSize != 5000 || *c.Inactivity != 9*time.Second || c.InitialDelay != 8*time.Second || c.TightEncoding || c.Cache ||
 		c.Version != 9 || !c.Steal || c.DetectTimeout != 2*time.Second || !c.UpdateClients {
 		t.Errorf("%+v", c)
 	}
@@ -78,7 +78,7 @@ func TestConnectorOptions(t *testing.T) {
 		}
 	}
 	cfg, report = connectors(t, oneConnector("tcp://0.0.0.0:61616?socketBufferSize=many&amp;transport.useInactivityMonitor=false&amp;what=ever", ""), nil)
-	if c := cfg.Transports[0]; c.SocketBuffer != 0 || c.Inactivity != 0 {
+	if c := cfg.Transports[0]; c.SocketBuffer != 0 || *c.Inactivity != 0 {
 		t.Errorf("%+v", c)
 	}
 	if w := report.Warnings(); len(w) != 2 {

@@ -59,10 +59,10 @@ var connectorKeys = []Key{
 		Type: "factor", Default: "1", set: factor(func(t *target) *float64 { return &t.conn.HeartBeatGrace }, 1, 100),
 		Doc: "A STOMP client is disconnected after it has been silent for three heart-beat intervals times this factor."},
 	{Name: "connector.maxInactivityDuration", XML: []string{pathOption + "wireFormat.maxInactivityDuration"},
-		Type: "duration", Default: "30s", set: duration(func(t *target) *time.Duration { return &t.conn.Inactivity }, 0, 24*time.Hour),
-		Doc: "An OpenWire connection is closed after twice this time of silence, which is the longest that ActiveMQ waits. A client can request a shorter time. Each side sends data at least once in every third of this time. 0 disables the timeout. STOMP uses heart-beats instead."},
+		Type: "duration", Without: "2s for a silent broker, and 30s for a silent client", set: duration(newInactivity, 0, 24*time.Hour),
+		Doc: "The broker disconnects an OpenWire client after twice this time of silence. The Java client leaves a silent broker after two to three times this time. A client can request a shorter time. Each side sends data at least once in every third of this time. 0 disables both timeouts. STOMP uses heart-beats instead."},
 	{Name: "connector.maxInactivityDurationInitalDelay", XML: []string{pathOption + "wireFormat.maxInactivityDurationInitalDelay"},
-		Type: "duration", Default: "10s", set: duration(func(t *target) *time.Duration { return &t.conn.InitialDelay }, 0, 24*time.Hour),
+		Type: "duration", Without: "`maxInactivityDuration`, but at most 10s", set: duration(func(t *target) *time.Duration { return &t.conn.InitialDelay }, 0, 24*time.Hour),
 		Doc: "How long an OpenWire client waits before it starts to check for inactivity. A client can request a shorter time. The misspelling is ActiveMQ's."},
 	{Name: "connector.useInactivityMonitor", XML: []string{pathOption + "transport.useInactivityMonitor", pathOption + "useInactivityMonitor"},
 		Type: "true or false", Default: "true", set: boolean(func(t *target) *bool { return &t.conn.monitored }),
@@ -110,6 +110,12 @@ var connectorKeys = []Key{
 	{Name: "connector.publishDollarTopics", XML: []string{pathOption + "transport.publishDollarTopics"},
 		Type: "true or false", Default: "false", set: boolean(func(t *target) *bool { return &t.conn.DollarTopics }),
 		Doc: "Whether MQTT clients may publish to topics whose names begin with `$`. Otherwise such messages are dropped."},
+}
+
+// newInactivity marks the connector's inactivity duration as set, and returns its address.
+func newInactivity(t *target) *time.Duration {
+	t.conn.Inactivity = new(time.Duration)
+	return t.conn.Inactivity
 }
 
 // A bindOverride is a listen address from a flag or an environment variable.

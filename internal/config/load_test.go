@@ -198,7 +198,7 @@ func TestFlagsAndVariables(t *testing.T) {
 		"OpenWire without a file": {
 			flags: map[string]string{"openwire": "127.0.0.1:7"},
 			check: func(c *Config) bool {
-				return len(c.Transports) == 2 && c.Transports[0].Scheme == "stomp" && c.Transports[1].Scheme == "tcp" && c.Transports[1].Inactivity == 30*time.Second
+				return len(c.Transports) == 2 && c.Transports[0].Scheme == "stomp" && c.Transports[1].Scheme == "tcp" && c.Transports[1].Inactivity == nil
 			},
 		},
 		"OpenWire off": {

@@ -82,7 +82,7 @@ type NetworkBroker struct {
 	AnyHost    bool               // skip host name verification of the broker's certificate
 	Enabled    sslcontext.Enabled // TLS versions and cipher suites
 	Randomize  bool               // start with a random address
-	Inactivity time.Duration      // how long a connection may be silent; 0 disables the timeout
+	Inactivity *time.Duration     // how long a connection may be silent; nil if not set, and 0 for no limit
 }
 
 // network reads a networkConnector.
@@ -220,7 +220,7 @@ func (n *Network) addBrokers(c *composite) (note string, err error) {
 // c is inside a static:(…) list. Otherwise the options of c are also the connector's options, and
 // networkOptions reports them instead of add. outer holds the connector's options.
 func (n *Network) add(c *composite, nested bool, outer string) error {
-	b := NetworkBroker{URL: redactURIs(c.text, mayBeSecret), Inactivity: 30 * time.Second}
+	b := NetworkBroker{URL: redactURIs(c.text, mayBeSecret)}
 	parts := []string{c.text}
 	if c.scheme == "failover" {
 		parts, b.Randomize = c.parts, n.randomizes(c.query)
@@ -396,7 +396,7 @@ func (b *NetworkBroker) options(query string) error {
 			if err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
-			b.Inactivity = d
+			b.Inactivity = &d
 		case "socket.verifyHostName", "transport.verifyHostName", "verifyHostName":
 			verify, err := parseBool(value)
 			if err != nil {

@@ -19,8 +19,8 @@ func TestNetworks(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s %v tls=%v anyhost=%v random=%v %v", n.Name, b.Addresses, b.TLS, b.AnyHost, b.Randomize, b.Inactivity))
 		}
 	}
-	if want := []string{"east [east1:61616 east2:61616] tls=false anyhost=false random=false 30s", "NC [north:61616] tls=false anyhost=false random=false 30s",
-		"NC-3 [a:1 b:2] tls=false anyhost=false random=false 30s", "NC-3 [c:61617] tls=true anyhost=true random=false 0s"}; !slices.Equal(got, want) {
+	if want := []string{"east [east1:61616 east2:61616] tls=false anyhost=false random=false <nil>", "NC [north:61616] tls=false anyhost=false random=false <nil>",
+		"NC-3 [a:1 b:2] tls=false anyhost=false random=false <nil>", "NC-3 [c:61617] tls=true anyhost=true random=false 0s"}; !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	east := cfg.Networks[0]
@@ -195,7 +195,7 @@ func TestMinusOneDisablesTheInactivityTimeoutOfABridge(t *testing.T) {
 		cfg, _, err := Load(Sources{document: []byte(`<broker><networkConnectors><networkConnector uri="` + uri + `"/></networkConnectors></broker>`)})
 		if err != nil {
 			t.Errorf("%s: %v", uri, err)
-		} else if got := cfg.Networks[0].Brokers[0].Inactivity; got != 0 {
+		} else if got := cfg.Networks[0].Brokers[0].Inactivity; got == nil || *got != 0 {
 			t.Errorf("%s: the timeout is %v, want none", uri, got)
 		}
 	}

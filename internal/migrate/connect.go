@@ -72,7 +72,7 @@ func (b *Broker) connect(ctx context.Context, o peer.Options) (*connection, erro
 	if err != nil {
 		return nil, err
 	}
-	o.Login.UserName, o.Login.Password = b.User, b.Password
+	o.Login.UserName, o.Login.Password, o.Inactivity = b.User, b.Password, t.Inactivity
 	delay := t.InitialDelay
 	for round := 1; ; round++ {
 		conn, err := b.dialAny(ctx, &t, o)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -129,11 +130,8 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 	case "tcp":
 		opts := openwire.Options{
 			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, Now: n.env.Now, MaxFrame: int(cfg.MaxFrameSize), Logger: n.log,
-			Inactivity: cfg.Inactivity, InitialDelay: cfg.InitialDelay, Loose: !cfg.TightEncoding, NoCache: !cfg.Cache, Newest: cfg.Version, Oldest: cfg.OldestVersion, Steal: cfg.Steal, UserIDs: n.cfg.Messaging.UserIDs,
+			Inactivity: inactivityOption(cfg.Inactivity), InitialDelay: cfg.InitialDelay, Loose: !cfg.TightEncoding, NoCache: !cfg.Cache, Newest: cfg.Version, Oldest: cfg.OldestVersion, Steal: cfg.Steal, UserIDs: n.cfg.Messaging.UserIDs,
 			MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
-		}
-		if cfg.Inactivity == 0 {
-			opts.Inactivity = -1 // never
 		}
 		opts.URL, opts.Cluster = n.ownURL(cfg), new(openwire.Cluster)
 		set.clusterClients = append(set.clusterClients, clusterClients{cfg, opts.Cluster})
@@ -149,17 +147,22 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 	return protocol{}, fmt.Errorf("connector %s: protocol %q is not supported: use stomp, tcp, amqp, mqtt or ws", cfg.Name, name)
 }
 
+// inactivityOption converts a configured inactivity timeout to an option, in which 0 selects the
+// default and a negative value means never.
+func inactivityOption(configured *time.Duration) time.Duration {
+	if configured == nil {
+		return 0
+	}
+	return cmp.Or(*configured, -1)
+}
+
 func (n *Node) amqpOptions(cfg config.Connector, set *connectorSet) amqp.Options {
-	o := amqp.Options{
+	return amqp.Options{
 		BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, UserIDs: n.cfg.Messaging.UserIDs, Steal: cfg.Steal, Logger: n.log,
-		WithoutSASL: cfg.WithoutSASL, Inactivity: cfg.IdleTimeout, MaxFrame: int(cfg.MaxAMQPFrame), MaxMessage: int(cfg.MaxFrameSize), Credit: cfg.ProducerCredit, Transformer: cfg.Transformer,
+		WithoutSASL: cfg.WithoutSASL, Inactivity: inactivityOption(&cfg.IdleTimeout), MaxFrame: int(cfg.MaxAMQPFrame), MaxMessage: int(cfg.MaxFrameSize), Credit: cfg.ProducerCredit, Transformer: cfg.Transformer,
 		MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
 		UnsettledBytes: int(limits.UnsettledMemory.Of(n.cfg.MemoryLimit)),
 	}
-	if cfg.IdleTimeout == 0 {
-		o.Inactivity = -1 // never
-	}
-	return o
 }
 
 func (n *Node) stompOptions(cfg config.Connector, set *connectorSet) stomp.Options {

@@ -154,11 +154,8 @@ func bridgeTerms(c *config.Network) *bridge.Terms {
 
 func remoteBrokers(c *config.Network, log *slog.Logger) (all []bridge.Far) {
 	for _, b := range c.Brokers {
-		far := bridge.Far{URL: b.URL, Target: client.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: b.Inactivity, Stores: c.Stores}}
+		far := bridge.Far{URL: b.URL, Target: client.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: inactivityOption(b.Inactivity), Stores: c.Stores}}
 		far.Target.Stores.AnyHost, far.Target.Stores.Enabled, far.Target.Stores.Logger = b.AnyHost, b.Enabled, log
-		if b.Inactivity == 0 {
-			far.Target.Inactivity = -1
-		}
 		all = append(all, far)
 	}
 	return all

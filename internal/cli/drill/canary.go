@@ -30,10 +30,11 @@ type Options struct {
 }
 
 // A Canary sends and receives test messages at a steady rate on a dedicated queue. The producer and
-// the consumer have separate connections.
+// the consumer have separate connections. Over OpenWire, they have the timeouts of ActiveMQ's Java client.
 type Canary struct {
-	opts  Options
-	tally *tally
+	opts        Options
+	tally       *tally
+	javaTimeout *float64 // see Score.JavaTimeout
 
 	sender, receiver *client.Client
 	stopSending      context.CancelFunc
@@ -47,7 +48,17 @@ func StartCanary(ctx context.Context, opts Options) (*Canary, error) {
 	c := &Canary{opts: opts, tally: newTally()}
 	dialling, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
 	defer cancel()
-	var err error
+	target, err := client.ParseURL(opts.URL)
+	if err != nil {
+		return nil, err
+	}
+	if target.OpenWire {
+		timeout, err := opts.imitateJava(dialling) // c.opts keeps the short timeouts for DeleteQueue
+		if err != nil {
+			return nil, fmt.Errorf("connect the producer: %w", err)
+		}
+		c.javaTimeout = new(timeout.Seconds())
+	}
 	if c.sender, err = client.Dial(dialling, opts.URL, opts.Producer); err != nil {
 		return nil, fmt.Errorf("connect the producer: %w", err)
 	}
@@ -114,7 +125,7 @@ func (c *Canary) Progress() Score {
 func (c *Canary) measure(s *Score) {
 	stats := c.sender.Stats()
 	s.ConfirmGap = max(stats.LongestGap, stats.Gap).Seconds()
-	s.MasterAfter = stats.Address
+	s.MasterAfter, s.JavaTimeout = stats.Address, c.javaTimeout
 	c.tally.score(s, time.Now())
 }
 

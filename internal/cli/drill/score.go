@@ -22,6 +22,10 @@ type Score struct {
 	DeliveryGap float64 `json:"longest_delivery_gap_seconds"`
 	MaxGap      float64 `json:"max_gap_seconds"` // the longest gap with which the drill still passes
 
+	// JavaTimeout is how long ActiveMQ's Java client waits for a silent node at most, and 0 if it waits
+	// without a limit. It is nil for a drill over STOMP.
+	JavaTimeout *float64 `json:"java_client_timeout_seconds,omitempty"`
+
 	Sent         int `json:"sent_messages"`
 	Confirmed    int `json:"confirmed_messages"`
 	Unknown      int `json:"unknown_messages"` // neither confirmed nor refused by the end of the drill

@@ -14,6 +14,14 @@ import (
 // start of the connection.
 const initialDelay = 100 * time.Millisecond
 
+// DefaultInactivity is the inactivity duration that ActiveMQ's clients and brokers offer by default.
+const DefaultInactivity = 30 * time.Second
+
+// JavaTimeout returns the longest time for which ActiveMQ's Java client waits for a silent peer, if
+// the agreed inactivity duration is d. The client checks once in each d. Its first check finds the
+// last bytes, the second clears its flag for the last command, and the third fails.
+func JavaTimeout(d time.Duration) time.Duration { return 3 * d }
+
 // HandshakeOffer returns the options that a client proposes. The connection counts as
 // dead after it has been idle for inactivity; zero or less disables the check.
 func HandshakeOffer(inactivity time.Duration) Options {
@@ -28,7 +36,7 @@ func HandshakeOffer(inactivity time.Duration) Options {
 // A Handshake is the outcome of a negotiation.
 type Handshake struct {
 	Remote     Options       // the broker's offer
-	Inactivity time.Duration // the agreed inactivity timeout; 0 means none
+	Inactivity time.Duration // the agreed inactivity duration, which sets the pace of keep-alives; 0 means none
 
 	// KeepAlive and Shutdown are encoded commands. They do not use the
 	// encoder's cache, so they can be written between any two other commands.

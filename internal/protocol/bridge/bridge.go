@@ -203,6 +203,8 @@ type Bridge struct {
 	stop  context.CancelFunc
 	done  chan struct{} // closed when run has returned
 
+	lastAddress string // of the latest connection; only run uses it
+
 	mu struct {
 		sync.Mutex
 		state     State

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -107,12 +108,18 @@ func (b *Bridge) logFailure(line *logging.Line, p *peer.Peer) error {
 	return p.Err()
 }
 
-// connect opens the connections of all flows. It tries each address of the remote broker in turn.
+// connect opens the connections of all flows. It tries each address of the remote broker in turn. The address
+// that has just failed comes last, as in ActiveMQ, because a silent node takes the whole dialTimeout.
 func (b *Bridge) connect(ctx context.Context) ([]*flow, error) {
+	addresses := b.far.Target.Order()
+	if i := slices.Index(addresses, b.lastAddress); i >= 0 {
+		addresses = append(slices.Delete(addresses, i, i+1), b.lastAddress)
+	}
 	var errs []error
-	for _, address := range b.far.Target.Order() {
+	for _, address := range addresses {
 		flows, err := b.connectTo(ctx, address)
 		if err == nil {
+			b.lastAddress = address
 			return flows, nil
 		}
 		errs = append(errs, err)

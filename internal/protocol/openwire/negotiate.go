@@ -5,8 +5,30 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/timing"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
+
+// promptInactivity is the inactivity duration that the broker offers by default. A client adopts the
+// smaller of the two offers, so the Java client leaves a silent node after four to six seconds. A shorter
+// time would be slower: a client that finds no new master tries the silent node, and waits 30 s for it.
+const promptInactivity = 2 * time.Second
+
+// maxInitialDelay is the default of ActiveMQ's initial delay.
+const maxInitialDelay = 10 * time.Second
+
+// offeredInactivity returns the interval at which clients are asked to check the broker. 0 means never.
+func (o *Options) offeredInactivity() time.Duration {
+	return max(0, cmp.Or(o.Inactivity, min(timing.Timeout(promptInactivity), wire.DefaultInactivity)))
+}
+
+// patience returns how long a client may be silent. The short default offer does not apply to this
+// direction, because an application can pause for much longer than a master. ActiveMQ checks once per
+// interval whether data has arrived since the previous check, so it tolerates up to two intervals.
+func (o *Options) patience(client wire.Options) time.Duration {
+	own := cmp.Or(o.Inactivity, wire.DefaultInactivity).Milliseconds()
+	return 2 * time.Duration(min(own, client.MaxInactivityDuration)) * time.Millisecond
+}
 
 // offer sends the broker's preferred wire format. Nothing else may be sent until the client's offer
 // has arrived.
@@ -20,9 +42,11 @@ func (c *connection) offer() error {
 }
 
 func (c *connection) offered() wire.Options {
+	inactivity := c.opt.offeredInactivity()
+	delay := cmp.Or(c.opt.InitialDelay, min(inactivity, maxInitialDelay))
 	return wire.Options{
 		Version: int32(c.opt.Newest), Tight: !c.opt.Loose, Cache: !c.opt.NoCache, CacheSize: 1024, StackTrace: true, TCPNoDelay: true, MaxFrameSize: int64(c.opt.MaxFrame),
-		MaxInactivityDuration: max(c.opt.Inactivity, 0).Milliseconds(), MaxInactivityDurationInitialDelay: c.opt.InitialDelay.Milliseconds(),
+		MaxInactivityDuration: inactivity.Milliseconds(), MaxInactivityDurationInitialDelay: delay.Milliseconds(),
 		ProviderName: "Quorate", ProviderVersion: c.opt.Version, PlatformDetails: "Go",
 	}
 }
@@ -59,9 +83,7 @@ func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 		c.identifyFirst(false)
 	}
 	if idle := time.Duration(c.agreed.MaxInactivityDuration) * time.Millisecond; idle > 0 {
-		// ActiveMQ checks once per interval whether data has arrived since the previous check, so
-		// it tolerates up to two intervals of inactivity.
-		c.Silence = 2 * idle
+		c.Silence = c.opt.patience(remote)
 		e := wire.NewEncoder()
 		e.Use(c.agreed)
 		keepAlive, err := e.Append(nil, &wire.KeepAliveInfo{})

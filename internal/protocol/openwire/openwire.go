@@ -65,11 +65,11 @@ type Options struct {
 	// Steal lets a client take over a client ID that is in use. The other connection is closed.
 	// Without Steal, the new client is refused.
 	Steal bool
-	// Inactivity is the inactivity timeout that is offered to the client. Zero means 30 s, and a
-	// negative value disables the timeout.
+	// Inactivity is the inactivity duration for both directions, and a negative value disables the
+	// checks. With zero, the client checks the broker every 2 s, and the broker the client every 30 s.
 	Inactivity time.Duration
 	// InitialDelay is how long a client may wait before it starts its inactivity checks. Zero means
-	// 10 s, the time that ActiveMQ allows for the negotiation.
+	// the offered inactivity duration, but at most 10 s.
 	InitialDelay time.Duration
 	// Loose disables the tight encoding, and NoCache disables the marshalling cache. Newest, if not
 	// zero, is the highest protocol version that is offered. Clients whose highest version is below
@@ -105,12 +105,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }
-	}
-	if o.Inactivity == 0 {
-		o.Inactivity = 30 * time.Second
-	}
-	if o.InitialDelay <= 0 {
-		o.InitialDelay = 10 * time.Second
 	}
 	if o.Newest <= 0 || o.Newest > wire.Newest {
 		o.Newest = wire.Newest

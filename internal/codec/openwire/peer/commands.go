@@ -227,12 +227,11 @@ func (p *Peer) complete(command int32, d wire.Data, err error) {
 	}
 }
 
-// writeLoop writes the buffered commands, and sends a KeepAliveInfo four times per inactivity
-// timeout.
+// writeLoop writes the buffered commands, and sends a KeepAliveInfo after each beatInterval.
 func (p *Peer) writeLoop() {
 	var ticks <-chan time.Time
-	if p.readTimeout > 0 {
-		t := time.NewTicker(p.readTimeout / 4)
+	if p.beatInterval > 0 {
+		t := time.NewTicker(p.beatInterval)
 		defer t.Stop()
 		ticks = t.C
 	}

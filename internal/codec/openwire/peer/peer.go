@@ -12,6 +12,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -66,8 +67,8 @@ type Options struct {
 	// Handle owns the command, but must not modify its identifiers or destinations. If Handle is
 	// nil, the commands are discarded.
 	Handle func(wire.Data)
-	// Inactivity is how long the connection may be idle before it counts as dead. The broker may
-	// negotiate a shorter time. Zero means 30 s; a negative value disables the check.
+	// Inactivity is how long the broker may be silent before the connection counts as dead. Zero means
+	// as long as ActiveMQ's Java client would wait, but at most 30 s. A negative value disables the check.
 	Inactivity time.Duration
 	// Budget, if not nil, covers each large command at Stage, from its arrival until Handle returns.
 	Budget *budget.Budget
@@ -84,7 +85,8 @@ type Peer struct {
 	remoteOptions wire.Options
 	reader        *wire.Reader
 	input         input
-	readTimeout   time.Duration // the negotiated inactivity timeout; 0 means none
+	readTimeout   time.Duration // 0 means none
+	beatInterval  time.Duration // between two KeepAliveInfo commands; 0 means none
 
 	// Encoded commands that can be written between any two other commands.
 	keepAlive, shutdown []byte
@@ -140,11 +142,7 @@ func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
 
 // offer returns the wire format options that this side proposes.
 func (p *Peer) offer() wire.Options {
-	idle := p.opt.Inactivity
-	if idle == 0 {
-		idle = 30 * time.Second
-	}
-	o := wire.HandshakeOffer(idle)
+	o := wire.HandshakeOffer(cmp.Or(p.opt.Inactivity, wire.DefaultInactivity))
 	// ActiveMQ breaks off in the middle of a command that overflows the cache, as a list of 500 durable subscriptions does.
 	o.Cache = p.opt.Broker == nil || !strings.Contains(p.opt.Broker.NetworkProperties, "syncDurableSubs=true")
 	return o
@@ -189,7 +187,11 @@ func (p *Peer) agree(offer wire.Options, info *wire.WireFormatInfo) error {
 	if err != nil {
 		return err
 	}
-	p.remoteOptions, p.readTimeout = agreed.Remote, agreed.Inactivity
+	p.remoteOptions = agreed.Remote
+	if agreed.Inactivity > 0 {
+		p.readTimeout = cmp.Or(p.opt.Inactivity, min(wire.JavaTimeout(agreed.Inactivity), wire.DefaultInactivity))
+		p.beatInterval = agreed.Inactivity / 4
+	}
 	p.keepAlive, p.shutdown = agreed.KeepAlive, agreed.Shutdown
 	return nil
 }

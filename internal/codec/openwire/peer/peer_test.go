@@ -209,3 +209,45 @@ func TestListIsRequestedWithoutTheCache(t *testing.T) {
 		t.Errorf("%+v, %v", offer, err)
 	}
 }
+
+// frozenConn discards its output once frozen is set.
+type frozenConn struct {
+	net.Conn
+	frozen *atomic.Bool
+}
+
+func (c frozenConn) Write(b []byte) (int, error) {
+	if c.frozen.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+// A peer leaves a silent broker when ActiveMQ's Java client does, unless it has a timeout of its own.
+func TestSilentBroker(t *testing.T) {
+	for _, c := range []struct{ own, broker, want time.Duration }{
+		{own: 0, broker: 0, want: 6 * time.Second},
+		{own: 0, broker: 30 * time.Second, want: 30 * time.Second},
+		{own: time.Second, broker: 0, want: time.Second},
+		{own: 20 * time.Second, broker: 0, want: 20 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := solo.Start(t, master.Config{})
+			clientConn, brokerConn := net.Pipe()
+			var frozen atomic.Bool
+			n.Handle(frozenConn{Conn: brokerConn, frozen: &frozen}, func(ctx context.Context, conn net.Conn) {
+				_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{Inactivity: c.broker})
+			})
+			p, err := peer.Open(t.Context(), clientConn, peer.Options{Inactivity: c.own})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Break(nil)
+			frozen.Store(true)
+			began := time.Now()
+			if <-p.Over(); time.Since(began) != c.want {
+				t.Errorf("own timeout %v, broker's %v: %v after %v, want after %v", c.own, c.broker, p.Err(), time.Since(began), c.want)
+			}
+		})
+	}
+}
