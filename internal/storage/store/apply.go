@@ -85,6 +85,8 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 		return s.applyPurge(at, o)
 	case opPause:
 		return s.applyPause(at, o)
+	case opMark:
+		return s.applyMark(at, o)
 	case opBin:
 		return s.applyBin(at, o)
 	case opShift:

@@ -216,7 +216,7 @@ func (st *state) homes() map[QueueID]*queue {
 
 // record returns the index record of q.
 func (q *queue) record() queueRecord {
-	r := queueRecord{q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.shared, slices.Clone(q.heads), q.paused, q.home, q.binned}
+	r := queueRecord{q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.shared, slices.Clone(q.heads), q.paused, q.home, q.binned, q.marks}
 	if q.home == q.id {
 		r.home = 0
 	}
@@ -282,6 +282,7 @@ func (s *Store) purgeToBin(old *queue, o *op) QueueID {
 	q := &queue{
 		id: old.id, home: id, kind: old.kind, name: old.name, sub: old.sub, paused: old.paused, preparedSends: old.preparedSends,
 		next: old.next, purged: old.next - 1, flushed: old.next - 1,
+		marks: queueMarks{current: old.marks.current}, // they may include the next messages
 	}
 	s.mu.queues[q.id] = q
 	created := s.delta(old).created

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/storage/marks"
 )
 
 // ErrVersion is returned for data that a later version wrote.
@@ -166,7 +167,7 @@ func (o *op) decode(r *reader, nested bool) error {
 		o.queue, o.on = QueueID(r.Uvarint()), r.bool()
 	case opSchedule, opFire, opUnschedule:
 		o.decodeJob(r)
-	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord,
+	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opMark,
 		opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch, opBin:
 		if nested {
 			return fmt.Errorf("%w: not allowed within a transaction", ErrMalformed)
@@ -206,6 +207,8 @@ func (o *op) decodeControl(r *reader) error {
 		o.n = r.Uvarint()
 	case opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
 		o.decodeBranch(r)
+	case opMark:
+		o.queue, o.marks = QueueID(r.Uvarint()), marks.Read(&r.Reader)
 	case opSetRecord:
 		o.name, o.body = r.bytes(MaxRecordName), r.bytes(MaxRecord)
 	case opBin:

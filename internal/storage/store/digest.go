@@ -167,7 +167,7 @@ func (d *digester) jobs() error {
 }
 
 func (d *digester) queue(q *queue) error {
-	rec := queueRecord{kind: q.kind, name: q.name, sub: q.sub, next: q.next, depth: q.depth, bytes: q.bytes, paused: q.paused, binned: q.binned}
+	rec := queueRecord{kind: q.kind, name: q.name, sub: q.sub, next: q.next, depth: q.depth, bytes: q.bytes, paused: q.paused, binned: q.binned, marks: q.marks}
 	d.numbers(uint64(q.id))
 	d.bytes(rec.append(nil))
 	lo, hi := partRange(q.home, inEntries)

@@ -56,8 +56,8 @@ func describe(k, v []byte) string {
 		if err != nil {
 			return bad(err)
 		}
-		return fmt.Sprintf("queue %d: %s %q %+v, next %d, purged %d, %d messages, %d bytes, heads %d, paused %t%s",
-			binary.BigEndian.Uint64(k[1:]), q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.heads, q.paused, q.describeBin())
+		return fmt.Sprintf("queue %d: %s %q %+v, next %d, purged %d, %d messages, %d bytes, heads %d, paused %t, marks %v%s",
+			binary.BigEndian.Uint64(k[1:]), q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.heads, q.paused, q.marks, q.describeBin())
 	case (k[0] == inEntries || k[0] == inBodies) && len(k) == posKeyLen:
 		return describeIn(k, v)
 	case k[0] == keyChunk && len(k) == 17:

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/storage/marks"
 )
 
 // FuzzBatch decodes arbitrary batches and applies the valid ones. Nothing may panic, and the store
@@ -22,6 +24,7 @@ func FuzzBatch(f *testing.F) {
 	b.BeginTerm(1, 2, -3)
 	b.Limits(5)
 	b.Pause(1, true)
+	b.Mark(1, marks.Set{{Lane: 2, First: 1, Last: 9}})
 	b.Enqueue(Enqueue{Targets: []Target{{1, 2}}, Header: []byte("h"), Body: []byte("body"), ID: "id"})
 	b.LimitIDs(5)
 	b.Level(3)
@@ -98,6 +101,7 @@ func FuzzRecords(f *testing.F) {
 	sj := stagedOp{typ: opSchedule, once: []byte("id"), due: 5, spec: []byte("s"), header: []byte("h")}
 	j := Job{JobPos: JobPos{5, 1}, Index: 2, Spec: []byte("s"), Header: []byte("h"), BodySize: 3, body: bodyID{1, 2}}
 	q2, m2 := q, m
+	q2.marks.earlier = marks.Set{{First: 1, Last: 2}}
 	q2.paused, m2.jobs = true, jobCounters{1, 2, 3}
 	m2.ids = idCounters{1, 2, 3}
 	m3 := m2

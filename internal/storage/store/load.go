@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/quorate/quorate/internal/storage/marks"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -18,6 +19,7 @@ type Stored struct {
 	Header   []byte    // read-only
 	BodySize int
 	Locked   bool // a prepared branch removes the message, so it must not be delivered
+	Marked   bool // the marks of an earlier term cover the message; see Batch.Mark
 
 	body   []byte // set if the body was in memory
 	shared bool   // the body is shared and id identifies it; constant for a message
@@ -59,7 +61,8 @@ func (s *Store) Load(q QueueID, after Pos, n int, maxBytes int) ([]Stored, error
 type loader struct {
 	s        *Store
 	id       QueueID
-	home     QueueID // the number under which the index stores the queue's messages
+	home     QueueID   // the number under which the index stores the queue's messages
+	marked   marks.Set // see Stored.Marked
 	n        int
 	maxBytes int
 
@@ -75,6 +78,7 @@ type loader struct {
 func (l *loader) full() bool { return len(l.out) >= l.n || l.bytes >= l.maxBytes && len(l.out) > 0 }
 
 func (l *loader) take(m Stored) bool {
+	m.Marked = l.marked.Covers(uint8(m.Lane), uint64(m.Seq))
 	l.out = appendStored(l.out, m, l.n)
 	l.bytes += len(m.Header)
 	return !l.full()
@@ -140,7 +144,7 @@ func (l *loader) overlay(after Pos) (ix *index, lo Pos, err error) {
 	if q == nil {
 		return nil, lo, nil
 	}
-	l.home = q.home
+	l.home, l.marked = q.home, q.marks.earlier
 	want := l.n - len(l.out)
 	for lane := after.Lane; lane < Lanes && len(l.recent) < want; lane++ {
 		from := Seq(0)

@@ -81,6 +81,7 @@ func (m *model) bin(at wal.Index, o *op) Outcome {
 	}
 	if o.how == HowRemoved {
 		b.msgs, b.next, b.purged = map[Pos]modelMessage{}, 1, 0
+		b.marks, b.marked = nil, nil
 	}
 	m.queues[out.Bin] = &b
 	return out

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/quorate/quorate/internal/storage/marks"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -47,6 +48,9 @@ type modelQueue struct {
 	paused bool
 	purged Seq // messages up to this number were purged
 	binned *Binned
+
+	marks  marks.Set    // of the current term
+	marked map[Pos]bool // by earlier terms
 }
 
 type modelMessage struct {
@@ -155,6 +159,13 @@ func (m *model) one(at wal.Index, o modelOp) Outcome {
 		}
 	case opRemove, opMove, opShift, opSetCount:
 		return m.message(at, &o.op)
+	case opMark:
+		out.Queue = o.queue
+		if q = m.open(o.queue); q == nil {
+			out.Code = NoQueue
+		} else {
+			q.marks = o.marks
+		}
 	case opPause:
 		out.Queue = o.queue
 		if q = m.open(o.queue); q == nil {
@@ -197,6 +208,13 @@ func (m *model) one(at wal.Index, o modelOp) Outcome {
 		m.records[string(o.name)] = string(o.body)
 	case opTermRecord:
 		m.leaderTerm = at
+		for _, q := range m.queues {
+			marked := map[Pos]bool{}
+			for p := range q.msgs {
+				marked[p] = q.marked[p] || q.marks.Covers(uint8(p.Lane), uint64(p.Seq))
+			}
+			q.marks, q.marked = nil, marked
+		}
 		maps.DeleteFunc(m.stages, func(_ opaqueID, st *modelStage) bool { return st.branch == nil })
 		clear(m.uploads)
 	case opLimitIDs:
@@ -216,7 +234,7 @@ func (m *model) create(at wal.Index, o *op) Outcome {
 		}
 	}
 	m.last++
-	m.queues[m.last] = &modelQueue{o.kind, string(o.name), o.sub, 1, map[Pos]modelMessage{}, false, 0, nil}
+	m.queues[m.last] = &modelQueue{o.kind, string(o.name), o.sub, 1, map[Pos]modelMessage{}, false, 0, nil, nil, nil}
 	return Outcome{Created: true, Queue: m.last, Index: at}
 }
 
@@ -443,6 +461,9 @@ func (q *modelQueue) check(s *Store, info QueueInfo, locked func(Pos) bool) erro
 func (q *modelQueue) checkMessage(s *Store, id QueueID, got *Stored, p Pos, locked bool) error {
 	if got.Pos != p {
 		return fmt.Errorf("found %s instead", got.Pos)
+	}
+	if got.Marked != q.marked[p] {
+		return fmt.Errorf("the message is marked: %v, want %v", got.Marked, q.marked[p])
 	}
 	want := q.msgs[p]
 	if got.Index != want.index || got.Count != want.count || !bytes.Equal(got.Header, want.header) || got.BodySize != len(want.body) || got.Locked != locked {

@@ -1,5 +1,7 @@
 package store
 
+import "github.com/quorate/quorate/internal/storage/marks"
+
 // opType is the type byte of an operation. Values are never reused. An unknown value stops the
 // node.
 type opType byte
@@ -41,6 +43,7 @@ const (
 	opTargets opType = 36 // targets, which precede those of the next operation; only staged, and without an outcome
 
 	opSetRecord opType = 37 // name, value; an empty value deletes the cluster record
+	opMark      opType = 38 // queue, marks
 
 	// The following values are reserved. They all belong to version 3, so that a cluster raises its
 	// format level only once:
@@ -64,14 +67,14 @@ var opNames = [...]string{
 	opTermRecord: "reign", opLimits: "limits", opPause: "pause", opDeleteIdle: "delete-idle-queue",
 	opSchedule: "schedule", opFire: "fire", opUnschedule: "unschedule",
 	opBin: "bin", opShift: "shift", opTargets: "targets",
-	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record",
+	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record", opMark: "mark",
 	opPrepare: "prepare", opCommitBranch: "commit-branch", opRollbackBranch: "rollback-branch", opForgetBranch: "forget-branch",
 }
 
 // since returns the batch version that introduced the operation.
 func (t opType) since() byte {
 	switch {
-	case t == opSetRecord:
+	case t == opSetRecord, t == opMark:
 		return recordsVersion
 	case t == opTargets:
 		return wideVersion
@@ -86,7 +89,7 @@ func (t opType) since() byte {
 // stageable reports whether a batch with the operation can be staged.
 func (t opType) stageable() bool {
 	switch t {
-	case opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opBin, opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
+	case opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opMark, opBin, opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
 		return false
 	}
 	return true
@@ -107,7 +110,7 @@ const (
 	baseVersion    = 2 // needs no Level operation
 	branchVersion  = 3 // XA branches and the bin
 	wideVersion    = 7 // a message for more than MaxTargets queues
-	recordsVersion = 8 // cluster records
+	recordsVersion = 8 // cluster records and marks
 )
 
 var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion}
@@ -157,14 +160,15 @@ type op struct {
 	n        uint64 // part, stage: number; commit, prepare: pieces; set-count: count; term record: node; limits: producers; level: version
 	size     uint64 // enqueue, schedule: length of the body; term record: term
 	wall     int64
-	job      JobID  // fire, unschedule
-	due      int64  // schedule, fire
-	next     int64  // fire
-	spec     []byte // schedule, fire
-	on       bool   // pause: the flag; branch commit and rollback: decided by an operator
-	xid      *Xid   // operations on branches
-	how      How    // bin
-	once     []byte // enqueue, schedule: message ID for duplicate detection; may be empty
+	job      JobID     // fire, unschedule
+	due      int64     // schedule, fire
+	next     int64     // fire
+	spec     []byte    // schedule, fire
+	on       bool      // pause: the flag; branch commit and rollback: decided by an operator
+	xid      *Xid      // operations on branches
+	marks    marks.Set // mark
+	how      How       // bin
+	once     []byte    // enqueue, schedule: message ID for duplicate detection; may be empty
 }
 
 // hasBody reports whether o carries a non-empty body.

@@ -13,6 +13,7 @@ type queue struct {
 	depth  uint64
 	bytes  uint64
 	paused bool
+	marks  queueMarks
 	shared bool // entries of the index may refer to shared bodies
 
 	flushed    Seq    // live messages up to this number are in the index

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/storage/marks"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -82,6 +83,9 @@ func (x *randomRun) step() {
 	switch k := x.r.IntN(100); {
 	case k < 3:
 		var b Batch
+		q := x.g.queue()
+		p := x.g.place(q)
+		b.Mark(q, marks.Set{{Lane: uint8(p.Lane), First: uint64(p.Seq), Last: uint64(p.Seq) + x.r.Uint64N(20)}})
 		b.SetRecord(string(rune('a'+x.r.IntN(3))), strings.Repeat("v", x.r.IntN(3)))
 		x.log.store.Propose(&b, func(_ Result, err error) {
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/storage/marks"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -174,10 +175,11 @@ type queueRecord struct {
 	paused bool
 	home   QueueID // 0 if equal to the queue's ID
 	binned *Binned
+	marks  queueMarks
 }
 
 // append encodes the record. Version 2 adds the paused flag. Version 3 adds the home and the bin
-// metadata, and is written for a queue that is in the bin or was purged into it.
+// metadata, and is written for a queue that is in the bin or was purged into it. Version 4 adds the marks.
 func (q *queueRecord) append(b []byte) []byte {
 	version, flags := byte(recordVersion), bit(q.shared)
 	if q.paused {
@@ -185,6 +187,9 @@ func (q *queueRecord) append(b []byte) []byte {
 	}
 	if q.home != 0 || q.binned != nil {
 		version = 3
+	}
+	if !q.marks.empty() {
+		version = 4
 	}
 	b = append(b, version, byte(q.kind), flags)
 	b = append(binary.AppendUvarint(b, uint64(len(q.name))), q.name...)
@@ -197,11 +202,14 @@ func (q *queueRecord) append(b []byte) []byte {
 	for _, h := range q.heads {
 		b = binary.AppendUvarint(b, uint64(h))
 	}
-	if version == 3 {
+	if version >= 3 {
 		b = binary.AppendUvarint(b, uint64(q.home))
 		if b = q.binned.append(b); q.binned != nil && q.binned.Kind == KindSubscription {
 			b = appendSubscription(b, q.sub)
 		}
+	}
+	if version >= 4 {
+		b = q.marks.earlier.Append(q.marks.current.Append(b))
 	}
 	return b
 }
@@ -210,7 +218,7 @@ const queuePaused = 2
 
 func decodeQueue(b []byte) (queueRecord, error) {
 	r := newReader(b)
-	version := r.versionUpTo(3)
+	version := r.versionUpTo(4)
 	q := queueRecord{kind: Kind(r.Byte())}
 	flags := r.Byte()
 	if flags > 1 && (version < 2 || flags > queuePaused|1) {
@@ -234,7 +242,7 @@ func decodeQueue(b []byte) (queueRecord, error) {
 	for i := uint64(0); i < n && !r.Bad; i++ {
 		q.heads = append(q.heads, Seq(r.Uvarint()))
 	}
-	if version == 3 {
+	if version >= 3 {
 		q.home = QueueID(r.Uvarint())
 		if q.binned = decodeBinned(&r); q.binned != nil && q.binned.Kind == KindSubscription {
 			q.sub = decodeSubscription(&r)
@@ -242,6 +250,9 @@ func decodeQueue(b []byte) (queueRecord, error) {
 		if (q.kind == KindBinned) != (q.binned != nil) {
 			r.fail("queue of kind %s", q.kind)
 		}
+	}
+	if version >= 4 {
+		q.marks = queueMarks{current: marks.Read(&r.Reader), earlier: marks.Read(&r.Reader)}
 	}
 	return q, r.end()
 }

@@ -78,7 +78,7 @@ func readQueues(r indexReader, st *state) error {
 		q := &queue{
 			id: QueueID(binary.BigEndian.Uint64(k[1:])), home: rec.home, binned: rec.binned, kind: rec.kind, name: rec.name, sub: rec.sub,
 			next: rec.next, purged: rec.purged, depth: rec.depth, bytes: rec.bytes, shared: rec.shared,
-			flushed: rec.next - 1, indexDepth: rec.depth, heads: rec.heads, paused: rec.paused,
+			flushed: rec.next - 1, indexDepth: rec.depth, heads: rec.heads, paused: rec.paused, marks: rec.marks,
 		}
 		if q.home == 0 {
 			q.home = q.id

@@ -228,6 +228,7 @@ func (s *Store) applyDrop(at wal.Index, o *op) Outcome {
 func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
 	s.mu.previousTerm = s.mu.leaderTerm.index
 	s.mu.leaderTerm = termRecord{at, o.size, o.n, o.wall}
+	s.inheritMarks()
 	for _, st := range s.mu.stages {
 		if !st.prepared {
 			s.dropStage(st)
