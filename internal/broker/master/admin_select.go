@@ -87,7 +87,7 @@ func (z *bulkOp) check(ctx context.Context, op string, s *Selection) error {
 	if err := s.checkPlaces(op, z.box); err != nil {
 		return err
 	}
-	if err := z.checkSelector(ctx, op, s); err != nil || !review.DryRun || z.to == nil {
+	if _, err := parseSelector(op, s.Selector); err != nil || !review.DryRun || z.to == nil {
 		return err
 	}
 	v, _, err := z.survey(ctx, op, s)
@@ -95,25 +95,6 @@ func (z *bulkOp) check(ctx context.Context, op string, s *Selection) error {
 		return err
 	}
 	return review.proceed(v.messages, false)
-}
-
-// checkSelector refuses a selector that selects a message only by ActiveMQ's comparison of missing
-// values. The usual cause is a string without its quotes.
-func (z *bulkOp) checkSelector(ctx context.Context, op string, s *Selection) error {
-	sel, err := parseSelector(op, s.Selector)
-	strict := sel.Strict()
-	if err != nil || strict == sel {
-		return err
-	}
-	return z.eachSelected(ctx, op, s, true, func(_ context.Context, page []Seen) error {
-		for i := range page {
-			if !z.box.matcher(strict)(page[i].entry()) {
-				return broker.Errorf(broker.KindInvalidSelector, op, "nothing was changed: the selector %q matches message %s only because it compares with a missing property; "+
-					"put a string in single quotes, as in color = 'red', or use IS NULL", s.Selector, page[i].Message.ID)
-			}
-		}
-		return nil
-	})
 }
 
 // eachSelected calls fn with each page of the messages that z would examine. It sets s.UpTo, so that

@@ -165,18 +165,18 @@ func TestInternalQueuesAreProtected(t *testing.T) {
 	r.wantInBin(1)
 }
 
-func TestSelectorWithoutQuotesIsRefused(t *testing.T) {
+func TestSelectorWithoutQuotesSelectsNothing(t *testing.T) {
 	r := newRig(t, nil)
 	c, q := r.connect(""), queueNamed("q")
 	c.send(persistent(q, "1").With("color", "red").With("wanted", "red"), nil)
 	c.send(persistent(q, "2"), nil)
-	for _, text := range []string{"color = red", "color <> red", "NOT (color = red)", "color = order-17", "color = 'red' OR color = blue"} {
+	for _, text := range []string{"color = red", "color <> red", "NOT (color = red)", "color = order-17", "'red' <> color"} {
 		s := Selection{Selector: text}
-		wantKind(t, errorOf(r.b.Remove(t.Context(), "q", s)), broker.KindInvalidSelector)
-		wantKind(t, errorOf(r.b.Move(t.Context(), "q", s, queueNamed("other"))), broker.KindInvalidSelector)
+		r.must(errorOf(r.b.Remove(t.Context(), "q", s)))
+		r.must(errorOf(r.b.Move(t.Context(), "q", s, queueNamed("other"))))
 	}
 	r.wantBodies("q", "1", "2")
-	r.must(errorOf(r.b.Remove(t.Context(), "q", Selection{Selector: "color = wanted AND color IS NOT NULL"})))
+	r.must(errorOf(r.b.Remove(t.Context(), "q", Selection{Selector: "color = wanted"})))
 	r.wantBodies("q", "2")
 }
 

@@ -10,8 +10,8 @@ type evaluation struct {
 	get  func(name string) any
 	left int // remaining work budget; negative once exceeded
 
-	strict   bool // see Selector.Strict
-	overlong bool // a string was unknown because of maxText
+	asActiveMQ bool // see Selector.MayMatch
+	overlong   bool // a string was unknown because of maxText
 }
 
 // fits reports whether a function may read or build a string of n bytes.

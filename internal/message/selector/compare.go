@@ -7,17 +7,10 @@ import (
 	"strings"
 )
 
-// equal implements = as ActiveMQ does. Two unset values are equal. If only the left value is unset,
-// the result is unknown. If only the right value is unset, the result is false.
+// equal implements =. The result is unknown if a value is unset [JMS 1.1 §3.8.1.2].
 func equal(l, r value, convert bool) truth {
 	if l.kind == unset || r.kind == unset {
-		switch {
-		case l.kind == r.kind:
-			return yes
-		case l.kind == unset:
-			return unknown
-		}
-		return no
+		return unknown
 	}
 	if l.kind == text && r.kind == text {
 		return truthOf(l.s == r.s)

@@ -34,8 +34,6 @@
 //
 //	case                              JMS        here, as in ActiveMQ
 //	'a' = 5, strings and numbers      false      false, so <> and NOT make it true
-//	5 = unset                         unknown    false; unset = 5 is unknown
-//	unset = unset                     unknown    true
 //	x > y, two strings or booleans    illegal    compared; a literal there is an error
 //	'a' + x                           illegal    concatenation
 //	7 / 2, 7 % 2                      3, 1       3.5, 1.0: always a double
@@ -52,8 +50,10 @@
 // zero is unknown. NaN is not equal to any value. int and long wrap around at 32 and 64 bits, as in
 // Java.
 //
-// One rule follows JMS instead of ActiveMQ: NOT has lower precedence than comparisons, so NOT a = 1
-// means NOT (a = 1). ActiveMQ parses it as (NOT a) = 1, which no number matches.
+// Two rules follow JMS instead of ActiveMQ. NOT has lower precedence than comparisons, so NOT a = 1
+// means NOT (a = 1). ActiveMQ parses it as (NOT a) = 1, which no number matches. And = and <> are
+// unknown if either value is unset. ActiveMQ takes two unset values for equal, so that a forgotten
+// pair of quotes, as in color = red, selects every message without a color.
 //
 // # Limits
 //

@@ -87,7 +87,7 @@ func (p *parser) complete(n *node, f function, args []*node) {
 func (n *node) contains(v value, e *evaluation) truth {
 	if n.op == opMakeList {
 		for _, a := range n.args {
-			if member := a.value(e); member.kind != unset && equal(member, v, false) == yes {
+			if equal(a.value(e), v, false) == yes {
 				return yes
 			}
 		}

@@ -88,15 +88,10 @@ func (n *node) truth(e *evaluation) truth {
 // equal compares the operands of n.
 func (n *node) equal(e *evaluation) truth {
 	l, r := n.args[0].value(e), n.args[1].value(e)
-	if e.strict && r.kind == unset && n.args[1].op != opLiteral {
-		return unknown
+	if e.asActiveMQ && r.kind == unset {
+		return truthOf(l.kind == unset)
 	}
 	return equal(l, r, n.convert)
-}
-
-// comparesMissing reports whether n contains an = or <> whose right operand can be missing.
-func (n *node) comparesMissing() bool {
-	return (n.op == opEqual || n.op == opNotEqual) && n.args[1].op != opLiteral || slices.ContainsFunc(n.args, (*node).comparesMissing)
 }
 
 // asTruth converts a value that is used as a condition.

@@ -24,7 +24,6 @@ type Selector struct {
 	names   []string
 	size    int
 	convert bool
-	strict  bool
 }
 
 // Parse compiles a selector. For blank text it returns a nil Selector, which matches every message.
@@ -99,28 +98,16 @@ func cutPrefixes(text string) (start int, convert bool) {
 // allocates only for functions and concatenation.
 func (s *Selector) Match(get func(name string) any) bool { return s.match(get, false) }
 
-// MayMatch is like Match, but also returns true if the evaluation has reached a limit. ActiveMQ has no such limits, so
-// it may have selected the message.
+// MayMatch reports whether ActiveMQ may have selected a message. Unlike Match, it returns true if the evaluation has
+// reached a limit, and it compares an unset value on the right of = or <> like any other value.
 func (s *Selector) MayMatch(get func(name string) any) bool { return s.match(get, true) }
 
-func (s *Selector) match(get func(name string) any, atLimit bool) bool {
+func (s *Selector) match(get func(name string) any, asActiveMQ bool) bool {
 	if s == nil {
 		return true
 	}
-	e := evaluation{get: get, left: maxWork, strict: s.strict}
-	return s.root.truth(&e) == yes && e.left >= 0 || atLimit && (e.left < 0 || e.overlong)
-}
-
-// Strict returns a selector for which = and <> are unknown if a value is missing [JMS 1.1 §3.8.1.2].
-// ActiveMQ instead treats a missing value on the right as comparable. Strict returns s itself if no
-// message can show the difference.
-func (s *Selector) Strict() *Selector {
-	if s == nil || !s.root.comparesMissing() {
-		return s
-	}
-	strict := *s
-	strict.strict = true
-	return &strict
+	e := evaluation{get: get, left: maxWork, asActiveMQ: asActiveMQ}
+	return s.root.truth(&e) == yes && e.left >= 0 || asActiveMQ && (e.left < 0 || e.overlong)
 }
 
 // String returns the source text of the selector, or "" if s is nil.

@@ -159,3 +159,17 @@ func TestRepeatedSearchReusesTheSourceText(t *testing.T) {
 		t.Errorf("the expression was formatted again: %s", got)
 	}
 }
+
+// An import must keep the messages that ActiveMQ has selected by comparing with a missing property.
+func TestMayMatchComparesUnsetValues(t *testing.T) {
+	for text, want := range map[string]bool{"color = red": true, "'red' <> color": true, "color <> red": false, "color <> 'red'": false} {
+		s, err := Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		unset := func(string) any { return nil }
+		if match, may := s.Match(unset), s.MayMatch(unset); match || may != want {
+			t.Errorf("%s: Match is %v and MayMatch is %v, want false and %v", text, match, may, want)
+		}
+	}
+}
