@@ -64,6 +64,9 @@ func IsRequest(d message.Destination) bool {
 	return slices.ContainsFunc([]string{JobDestination, DestinationStatistics, BrokerStatistics, SubscriptionStatistics}, hasPrefix)
 }
 
+// MigrationClient is the client id of package migrate, and the broker id with which it asks for the durable subscriptions.
+const MigrationClient = "quorate-migrate"
+
 // MigrationConnPrefix begins the connection ids of package migrate. It prevents mistakes, and is no
 // permission.
 const MigrationConnPrefix = "ID:quorate-migrate-"

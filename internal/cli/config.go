@@ -77,7 +77,7 @@ func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
 		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)
 	}
-	for _, note := range slices.Concat(consoleLoginNotes(cfg), virtualTopicNotes(cfg)) {
+	for _, note := range slices.Concat(consoleLoginNotes(cfg), virtualTopicNotes(cfg), accessNotes(cfg)) {
 		fmt.Fprintln(out, paint.colour(yellow, note))
 	}
 	if !quiet {

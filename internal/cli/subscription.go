@@ -29,9 +29,9 @@ func subscriptionListCommand() *cobra.Command {
 					if o.Active {
 						state = "connected"
 					}
-					rows = append(rows, []string{o.Client, o.Name, o.Topic, state, count(o.Messages), o.Selector, unusualCounts(o.Balance)})
+					rows = append(rows, []string{o.Client, o.Name, o.Topic, state, count(o.Messages), o.Selector, o.Owner, unusualCounts(o.Balance)})
 				}
-				return printWithCounts(out, []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR"}, rows)
+				return printWithCounts(out, []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR", "OWNER"}, rows)
 			}, err
 		})
 	}

@@ -28,6 +28,9 @@ const (
 	Following Role = "following" // is a standby site: replicates from another cluster and serves no clients
 )
 
+// ExposedQueuesNote begins the note of a Status that lists queues by name.
+const ExposedQueuesNote = "a user may read these queues, but not their virtual topics: "
+
 // Status is a node's view of itself and its cluster. The views of different nodes may differ
 // briefly.
 type Status struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -53,7 +54,7 @@ func (o *Options) warn(format string, args ...any) {
 
 // clientID is the client id of the command. It prevents two migrations from using a broker at the
 // same time.
-const clientID = "quorate-migrate"
+const clientID = broker.MigrationClient
 
 // A mover holds the connections and the state of one attempt of a migration.
 type mover struct {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console/web"
 )
 
 // Messaging translates the policies, routes, limits and other messaging settings of cfg into a
@@ -63,6 +65,7 @@ func (n *Node) brokerConfig(term uint64) master.Config {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn
 	}
 	c.OperatorMaySend, c.OperatorRefresher = n.operatorMaySend, n.operatorRefresher
+	c.OperatorPrincipal = func(record string) *broker.Principal { return web.PrincipalOf(n.consoleConfig(nil), record) }
 	c.Store, c.Spill, c.Room = n.storeForTerm(term), n.spill, n.spaceForClients
 	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.brokerID(), n.connectorURL("ssl", "tcp", true)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
 )
 
 // exposedQueueNotes names the queues through which a user can read a virtual topic without a grant.
@@ -27,5 +28,5 @@ func (n *Node) exposedQueueNotes() []string {
 	if len(queues) > most {
 		names = append(names, fmt.Sprintf("and %d more", len(queues)-most))
 	}
-	return []string{"a user may read these queues, but not their virtual topics: " + strings.Join(names, ", ") + "; grant read on the topics, or delete the queues"}
+	return []string{console.ExposedQueuesNote + strings.Join(names, ", ") + "; grant read on the topics, or delete the queues"}
 }

@@ -82,13 +82,13 @@ func newFixture(t *testing.T, groupsOfAnn string, options ...func(*master.Config
 // the user does not exist.
 func guardWith(groupsOfAnn string) *access.Guard {
 	users := access.NewUsers()
-	users.Add("root", password, allGroups)
+	users.Add("root", password, allGroups+",root")
 	if groupsOfAnn != "" {
 		users.Add("ann", password, groupsOfAnn)
 	}
 	p := new(access.Permissions)
 	for _, kind := range []access.Kind{access.Queue, access.Topic} {
-		for pattern, group := range map[string]string{"shop.>": "shop", "public.>": "public", "ActiveMQ.>": "public"} {
+		for pattern, group := range map[string]string{"shop.>": "shop", "public.>": "public", "ActiveMQ.>": "public", access.BridgeQueue: "public", ">": "root"} {
 			p.Entries = append(p.Entries, access.Entry{Kind: kind, Pattern: pattern, Read: []string{group}, Write: []string{group}, Admin: []string{group}})
 		}
 	}

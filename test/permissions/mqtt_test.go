@@ -130,13 +130,14 @@ func (f *fixture) sweepUntil(label string, holds func() bool) {
 	f.await(label, holds)
 }
 
-// ann may read the queue of root's session, but not delete it. A queue with a consumer makes the sweeper repeat her clean start.
+// ann may take over root's session and read its queue, but not delete it. A queue with a consumer makes the sweeper repeat her clean start.
 func TestCleanStartIsRetriedAsItsOwnUser(t *testing.T) {
 	const prefix = "Consumer.till:AT_LEAST_ONCE.VirtualTopic."
 	f, public := newFixture(t, "public"), []string{"public"}
 	f.virtualTopics = true
 	g := guardWith("public")
 	g.Permissions.Entries = append(g.Permissions.Entries,
+		access.Entry{Kind: access.Topic, Pattern: "VirtualTopic.>", Admin: public},
 		access.Entry{Kind: access.Queue, Pattern: prefix + "public.>", Read: public, Admin: public},
 		access.Entry{Kind: access.Queue, Pattern: prefix + "shop.>", Read: public, Admin: []string{"shop"}})
 	f.guard.Store(g)

@@ -185,7 +185,7 @@ func (c *localConn) await(ctx context.Context, request func(done func(error)) er
 }
 
 // Post sends a message on an internal connection, and returns when the message is confirmed. It
-// returns the message's ID, which it generates if m has none. No permission is checked. With
+// returns the message's ID, which it generates if m has none. Only a Scope checks permissions. With
 // Config.UserIDs, the message names the user of WithUser as its sender.
 func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err error) {
 	ms := b.current()
@@ -196,6 +196,9 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	defer c.Close()
 	operator, _ := ctx.Value(operatorKey{}).(string)
 	c.scheduledBy = byOperator + operator
+	if user := scopeOf(ctx); user != nil {
+		c.Principal.Store(user.Principal.Load())
+	}
 	if err := checkTarget("send", ms.dotted(m.Destination)); err != nil {
 		return "", err
 	}

@@ -30,7 +30,11 @@ func (f *Found) Stats() DestinationStats {
 	if f.t != nil {
 		return f.t.withDurables(f.Counted(), f.inFlight)
 	}
-	return f.q.status(f.inFlight[&f.q.stats])
+	s := f.q.status(f.inFlight[&f.q.stats])
+	if f.Durable() {
+		s.User = f.q.shard.master.durables.ownerOf(f.q)
+	}
+	return s
 }
 
 // Counted is like Stats, but omits the values that must be read from the store: Pending and Bytes

@@ -150,7 +150,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		}
 		return box.isDLQ() || ms.rules().isDLQ(m.Destination) || !ms.rules().Policies.IsDLQ(m.Original.Name)
 	}
-	forced := ReviewOf(ctx).Force
+	forced, user := ReviewOf(ctx).Force, scopeOf(ctx)
 	z := &bulkOp{box: box, reason: ledger.Retried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		if err := ms.deadLetters.checkFailedHere(op, m); err != nil && !forced {
 			return nil, err
@@ -159,6 +159,11 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		_, unrouted := m.Property(propUnrouted)
 		if !retryable(m) {
 			return nil, broker.Errorf(broker.KindInvalidDestination, op, "the original destination is unknown or temporary: move the message instead")
+		}
+		if user != nil {
+			if err := user.mayReturn(m); err != nil {
+				return nil, err
+			}
 		}
 		if sub == nil && !unrouted && !ms.deadLetters.canRetry(m) {
 			return nil, nil

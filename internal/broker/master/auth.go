@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -51,8 +52,16 @@ func (c *localConn) mayReadStored(d message.Destination) error {
 	return nil
 }
 
-// mayUseMailbox is mayReadStored for a mailbox that a client names. The error omits the topics of another user's subscription.
+// mayUseMailbox checks that the user may read a mailbox, and may change it if it is a durable subscription.
 func (c *localConn) mayUseMailbox(box *mailbox) error {
+	if err := c.mayReadMailbox(box); err != nil || box.durable == nil {
+		return err
+	}
+	return c.mayTake(box)
+}
+
+// mayReadMailbox is mayReadStored for a mailbox that a client names. The error omits the topics of another user's subscription.
+func (c *localConn) mayReadMailbox(box *mailbox) error {
 	err := c.mayReadStored(box.dest)
 	if box.durable != nil && broker.KindOf(err) == broker.KindSecurity {
 		return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to read from the topic of subscription: %s", c.Info().User, broker.Clip(box.durable.Name))
@@ -72,7 +81,7 @@ func (c *localConn) nameOf(box *mailbox) string {
 }
 
 func (c *localConn) mayReadEverything() bool {
-	return c.mayAll(access.Read, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
+	return c.mayAll(access.Read, everything) == nil
 }
 
 type accessCheck func(*access.Guard, *access.Identity, access.Right, access.Destination) error
@@ -288,7 +297,7 @@ func (c *localConn) refreshPrincipal() {
 	if !c.ReplacePrincipal() {
 		return
 	}
-	if err := c.recheckTransactions(); err != nil { // first, because closing a connection does not stop a commit
+	if err := cmp.Or(c.recheckTransactions(), c.mayConnectAsBridge()); err != nil { // first, because closing a connection does not stop a commit
 		c.CloseUnauthorized(err)
 		return
 	}

@@ -244,7 +244,8 @@ func (ret *retainedStore) ownerNotes(client string) (all []string, err error) {
 
 // mayUseClientID returns an error if the connection's client id belongs to another user's
 // persistent session, unless the connecting user may read all subscriptions of that
-// session, or shares the client id. The check applies to every protocol. The error names no topic.
+// session, or shares the client id. The check applies to every protocol. An MQTT client takes the session over, and so must
+// also pass mayTakeSession. The error names no topic.
 func (c *localConn) mayUseClientID() error {
 	if !c.authEnabled() || c.Info().ClientID == "" || c.Info().AsOwner {
 		return nil
@@ -252,6 +253,11 @@ func (c *localConn) mayUseClientID() error {
 	notes, err := c.master.retained.ownerNotes(c.Info().ClientID)
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
+	}
+	if c.usesSessions() {
+		if err := c.mayTakeSession(); err != nil {
+			return err
+		}
 	}
 	err = c.mayReadSession(c.Info().ClientID, func(name string) bool { return !strings.HasPrefix(name, bridgePrefix) })
 	if err != nil && c.bridgeUser == "" && !c.sharesClientID() {
@@ -299,7 +305,7 @@ func (c *localConn) mayReadDurable(s store.Subscription) error {
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because
 // the owner of the session would receive the subscription's messages. A user who may read all
-// topics is not refused. A shared subscription belongs to no session, and neither does that of a bridge.
+// topics is not refused, but needs their admin permission for an MQTT name. A shared subscription belongs to no session, and neither does that of a bridge.
 func (c *localConn) mayAddDurable(want *store.Subscription) error {
 	if !c.authEnabled() || broker.IsShared(want) || strings.HasPrefix(want.Name, bridgePrefix) {
 		return nil
@@ -322,7 +328,11 @@ func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
 	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
 		return err
 	}
-	if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: ">"}); err != nil {
+	all := message.Destination{Kind: message.Topic, Name: ">"}
+	if err = c.mayAll(access.Read, all); err == nil && ofMQTT && !c.isPermittedMigration() {
+		err = c.mayAll(access.Create, all)
+	}
+	if err != nil {
 		return c.refuseSessionOf(client, err)
 	}
 	return nil
@@ -334,7 +344,7 @@ func (c *localConn) RefuseSession(cause error) error {
 
 func (c *localConn) refuseSessionOf(client string, cause error) error {
 	if c.master.host.ShouldLog("session refused") {
-		c.master.cfg.Logger.Warn("Client id refused: the user may not read the topics of its stored session",
+		c.master.cfg.Logger.Warn("Client id refused: the user lacks a permission for the topics of its stored session",
 			"client", broker.Clip(client), "user", broker.Clip(c.Info().User), "remote", c.Info().Remote, "error", broker.Clip(cause.Error()))
 	}
 	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to use the session of client id: %s", c.Info().User, broker.Clip(client))

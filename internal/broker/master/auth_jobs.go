@@ -40,7 +40,7 @@ func WithOperator(ctx context.Context, record string) context.Context {
 // withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
 // value that the client supplied is removed.
 func (c *localConn) withOwner(m *message.Message) *message.Message {
-	if c.authEnabled() {
+	if c.authEnabled() && !strings.HasPrefix(c.scheduledBy, byOperator) {
 		user, name := c.Principal.Load().User, ""
 		if user.Proven() {
 			name = user.User
@@ -162,15 +162,7 @@ func (s *jobSender) maySend(ms *master, m, due *message.Message) error {
 	value, _ := m.Property(propOwner)
 	sender, _ := value.([]byte)
 	if record, ok := strings.CutPrefix(string(sender), byOperator); ok {
-		if record == "" || ms.cfg.OperatorMaySend == nil {
-			return nil
-		}
-		user, _, _ := strings.Cut(record, "\n")
-		current, err := s.refresh(ms, user)
-		if err == nil && !ms.cfg.OperatorMaySend(current+record[len(user):]) {
-			return broker.Errorf(broker.KindSecurity, "", "The console user who scheduled the message may no longer send messages.")
-		}
-		return err
+		return s.operatorMaySend(ms, record, m, due)
 	}
 	if ms.cfg.Access == nil {
 		return nil
@@ -195,15 +187,52 @@ func (s *jobSender) maySend(ms *master, m, due *message.Message) error {
 	if err != nil {
 		return err
 	}
+	if guard != s.guard || record != s.record {
+		s.actAs(ms, *ms.deferred.principalFor(record))
+		s.guard, s.record = guard, record
+	}
+	return s.checkPermissions(m, due)
+}
+
+// operatorMaySend is maySend for the job of a console user, who needs the role, and also the permissions if the user is
+// one of the broker's.
+func (s *jobSender) operatorMaySend(ms *master, record string, m, due *message.Message) error {
+	if record == "" || ms.cfg.OperatorMaySend == nil {
+		return nil
+	}
+	user, _, _ := strings.Cut(record, "\n")
+	current, err := s.refresh(ms, user)
+	if err != nil {
+		return err
+	}
+	if record = current + record[len(user):]; !ms.cfg.OperatorMaySend(record) {
+		return broker.Errorf(broker.KindSecurity, "", "The console user who scheduled the message may no longer send messages.")
+	}
+	if ms.cfg.OperatorPrincipal == nil {
+		return nil
+	}
+	p := ms.cfg.OperatorPrincipal(record)
+	if p == nil {
+		return nil
+	}
+	if ms.cfg.Access().Pending() {
+		return errPermissionsPending
+	}
+	s.actAs(ms, *p)
+	s.guard = nil
+	return s.checkPermissions(m, due)
+}
+
+// actAs selects the user whose permissions checkPermissions applies.
+func (s *jobSender) actAs(ms *master, p broker.Principal) {
 	if s.conn == nil {
 		s.conn = ms.internalConn("") // the connection owns no resources, and ends with the term as master
 	}
-	if guard != s.guard || record != s.record {
-		p := ms.deferred.principalFor(record)
-		p.AnyTopic = true
-		s.conn.Principal.Store(p)
-		s.guard, s.record = guard, record
-	}
+	p.AnyTopic = true
+	s.conn.Principal.Store(&p)
+}
+
+func (s *jobSender) checkPermissions(m, due *message.Message) error {
 	if err := s.conn.mayAll(access.Write, m.Destination); err != nil {
 		return err
 	}

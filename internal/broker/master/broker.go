@@ -58,6 +58,8 @@ type Config struct {
 	// OperatorMaySend reports whether a console user, as recorded by WithOperator, may still send
 	// messages. nil means that there is no console.
 	OperatorMaySend func(record string) bool
+	// OperatorPrincipal returns the permissions that also apply to the user of such a record, or nil. It may be nil.
+	OperatorPrincipal func(record string) *broker.Principal
 	// OperatorRefresher is access.Guard.Refresher for such a record. nil means that Access has all console users.
 	OperatorRefresher func(record string) func(context.Context) (string, error)
 

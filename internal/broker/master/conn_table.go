@@ -119,6 +119,9 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 
 // enter adds c to the table. It first closes the connections that c replaces.
 func (t *connTable) enter(c *localConn) error {
+	if err := c.mayConnectAsBridge(); err != nil {
+		return err
+	}
 	if err := c.mayUseClientID(); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ const (
 
 // awaitsMirror reports whether err refuses a failover client its temporary destination, because a bridge still mirrors
 // it. The client would ignore that error and receive no reply. It must not replace the mirror, since anyone can claim a
-// name. Anyone can also claim to be a bridge, so a mirror keeps the client away for a limited time.
+// name. A bridge may never return, so a mirror keeps the client away for a limited time.
 func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 	if broker.KindOf(err) != broker.KindInUse || !c.Info().Resumes || c.Info().Via != "" {
 		return false
@@ -70,7 +70,9 @@ func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	x := reg.temps[d]
-	if x == nil || tempOwner(x).Info().Via == "" {
+	if parked := c.master.detached.parkedLocked(d); x == nil && parked != nil {
+		x = parked
+	} else if x == nil || tempOwner(x).Info().Via == "" {
 		return x == nil
 	}
 	o := ownershipOf(x)
@@ -98,6 +100,8 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 	}
 	if name == "" {
 		name = c.master.name("ID:")
+	} else if err := c.mayNameTemp(name); err != nil {
+		return message.Destination{}, err
 	}
 	d := message.Destination{Kind: kind, Name: name}
 	if err := broker.CheckName(op, d); err != nil {
@@ -121,6 +125,9 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 	}
 	if from := c.parkedByLocked(d); from != nil {
 		return d, c.unparkLocked(op, d, via, from)
+	}
+	if c.mayBridge() != nil && c.master.detached.parkedLocked(d) != nil {
+		return d, broker.Errorf(broker.KindInUse, op, "%s belongs to a bridge that is disconnected", d)
 	}
 	taken, err := c.master.registry.chargeDestination(op, d, c.creator())
 	if err != nil {
@@ -327,7 +334,7 @@ func (c *localConn) endTempWithConn(d message.Destination) {
 }
 
 // parkMirror keeps the messages of a bridge's temporary queue for the next bridge of the same user, and reports whether it did.
-// The name becomes free, because the requester may fail over to this broker.
+// The name becomes free for the users that pass mayBridge, because the requester may fail over to this broker.
 func (c *localConn) parkMirror(dest message.Destination) bool {
 	inGrace, reg := c.master.temps.inGrace(), &c.master.registry
 	reg.mu.Lock()
@@ -346,6 +353,16 @@ func (c *localConn) parkMirror(dest message.Destination) bool {
 	d.parked[dest] = box
 	c.master.observe(Event{Kind: DestinationRemoved, Destination: dest})
 	return true
+}
+
+// parkedLocked returns a parked queue of any bridge, or nil.
+func (ds *detached) parkedLocked(dest message.Destination) *mailbox {
+	for _, d := range ds.clients {
+		if box := d.parked[dest]; box != nil {
+			return box
+		}
+	}
+	return nil
 }
 
 // parkedByLocked returns the detached client whose parked queue c may continue, or nil.

@@ -71,6 +71,9 @@ func (s *scheduler) discardJob(ctx context.Context, id string, n store.JobID, du
 	if err != nil {
 		return jobError(op, id, err)
 	}
+	if err := scopeOf(ctx).mayRemove(&j); err != nil {
+		return err
+	}
 	v := binnedVolume(&j)
 	return s.master.bin.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return s.removeJob(ctx, op, id, n, due, toBin) })
 }
@@ -140,7 +143,9 @@ func (b *Broker) RemoveJobs(ctx context.Context, from, to int64) error {
 	var ids []store.JobID
 	if err := ms.scheduler.eachJob(max(from, 1), to, func(page []store.Job) error {
 		for i := range page {
-			v, ids = v.plus(binnedVolume(&page[i])), append(ids, page[i].ID)
+			if scopeOf(ctx).mayRemove(&page[i]) == nil {
+				v, ids = v.plus(binnedVolume(&page[i])), append(ids, page[i].ID)
+			}
 		}
 		return nil
 	}); err != nil || len(ids) == 0 {
@@ -181,6 +186,9 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 		j, err := ms.cfg.Store.Job(n)
 		if err != nil {
 			return jobError(op, id, err)
+		}
+		if err := scopeOf(ctx).mayRemove(&j); err != nil {
+			return err
 		}
 		_, plan, err := readJob(&j)
 		if err != nil {

@@ -41,14 +41,8 @@ func (ss *sessions) ownsQueue(queue string) bool {
 func (ss *sessions) restartOfflineTime(client string) (holder *localConn) {
 	ms := ss.master
 	if ms.cfg.IdleDurables > 0 {
-		all := ms.registry.durablesOfClient(client)
-		for filter, s := range session.Parse(ms.retained.notesOf(client)).Subscriptions {
-			if group, topics, _ := strings.Cut(strings.TrimPrefix(filter, broker.SharedPrefix), "/"); s.Member {
-				all = append(all, store.Subscription{Client: broker.SharedPrefix + group, Name: session.SharedNamePrefix + topics})
-			}
-		}
-		for _, s := range all {
-			if box := ms.registry.recipient(s.Client, s.Name); box != nil && session.IsSubscription(s.Name) {
+		for _, s := range ss.durablesOf(client) {
+			if box := ms.registry.recipient(s.Client, s.Name); box != nil {
 				box.lastUse.use(ms.now())
 			}
 		}

@@ -89,6 +89,7 @@ func (c *counters) counts() Counts {
 type DestinationStats struct {
 	Destination message.Destination
 	Durable     *store.Subscription // set for a durable subscription; read-only
+	User        string              // the owner of a durable subscription, if it has one
 	Active      bool                // the durable subscription has a consumer
 	Pending     uint64              // unacknowledged messages, on disk and in memory
 	Bytes       uint64              // bytes of the pending messages in the store

@@ -21,6 +21,7 @@ import (
 type durables struct {
 	master   *master
 	creating sync.Mutex // makes the checks of CreateDurable hold until its subscription exists
+	taking   sync.Mutex // makes the check of an owner hold until takeDurable has stored the next one
 }
 
 // openDurable opens a durable topic subscription, and creates it in the log if it is new. A
@@ -164,10 +165,13 @@ func (s *subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 				return nil, err
 			}
 		case *box.durable == want && (box.inBackfill() || box.backfillErr == nil):
+			if err := s.takeDurable(box); err != nil {
+				return nil, err
+			}
 			return box, c.awaitBackfill(box)
 		default:
 			if err := c.mayUseMailbox(box); err != nil {
-				return nil, err // the old subscription may belong to another user
+				return nil, err
 			}
 			if c.isTool() && *box.durable != want { // a client may have changed it since the command's check
 				return nil, broker.Errorf(broker.KindInUse, op, "subscription %s has another topic, selector or noLocal flag, which this command does not replace: run it again", broker.Clip(want.Name))

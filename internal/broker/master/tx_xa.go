@@ -358,6 +358,9 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 		if known.State != store.BranchPrepared {
 			return stateError(op, known.Xid, known.State)
 		}
+		if err := scopeOf(ctx).mayDecide(known.Xid, commit); err != nil {
+			return err
+		}
 		lost := known.Sends
 		if commit {
 			lost = known.Removes

@@ -75,7 +75,7 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 	var out any
 	e := r.equivalent(req)
 	run := func() error {
-		err := cmp.Or(c.s.May(r.role, r.summary), model.CheckQuery(req))
+		err := cmp.Or(c.s.HasRole(r.role, r.summary), model.CheckQuery(req))
 		if err == nil {
 			err = r.checkUnusedInput(req)
 		}
@@ -209,7 +209,7 @@ func (c *call) number(name string, maxValue int) (int, error) {
 }
 
 // broker returns the master's broker.
-func (c *call) broker() (*master.Broker, error) {
+func (c *call) broker() (*master.Scope, error) {
 	b, err := c.s.Serving()
 	if errors.Is(err, console.ErrNotMaster) {
 		err = c.s.Elsewhere(err)

@@ -51,7 +51,7 @@ func withCorrelationID(text, id string) string {
 }
 
 // page browses the queue or the durable subscription that the request names.
-func (c *call) page(b *master.Broker, q master.Question) (master.Page, error) {
+func (c *call) page(b *master.Scope, q master.Question) (master.Page, error) {
 	if queue := c.PathValue("name"); queue != "" {
 		return b.Browse(c.Context(), queue, q)
 	}
@@ -87,7 +87,7 @@ func searchMessages(c *call) (any, error) {
 	}
 	var names []string
 	for _, f := range found {
-		if name := f.Destination().Name; name >= first && f.Stats().Pending > 0 {
+		if name := f.Destination().Name; name >= first && f.Stats().Pending > 0 && b.MayRead(f.Destination()) == nil {
 			names = append(names, name)
 		}
 	}

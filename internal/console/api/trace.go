@@ -118,7 +118,7 @@ func showSubscription(c *call) (any, error) {
 }
 
 // subscription finds the durable subscription that the request's parameters name.
-func (c *call) subscription(b *master.Broker) (*master.DestinationStats, error) {
+func (c *call) subscription(b *master.Scope) (*master.DestinationStats, error) {
 	client, name := c.FormValue("client"), c.FormValue("name")
 	for _, f := range b.Find((*master.Found).Durable) {
 		// JSON output shows each invalid UTF-8 byte as U+FFFD, and users request the name as
@@ -142,7 +142,7 @@ func traceMessage(c *call) (any, error) {
 		return nil, err
 	}
 	out := traceOf(id, &t)
-	missing := c.joinHistory(&out, []string{id, cmp.Or(t.Alias, id)})
+	missing := c.joinHistory(b, &out, []string{id, cmp.Or(t.Alias, id)})
 	out.Notes = append([]string{}, missing...) // never null
 	out.Notes = append(out.Notes, traceNotes(&out, t.MoreContexts)...)
 	return out, nil

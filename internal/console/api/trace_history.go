@@ -13,9 +13,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/console/forward"
 	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
 )
 
 // Each node keeps the events of its own terms as master. A term names its predecessor, so the master
@@ -57,6 +60,9 @@ type PendingCopy struct {
 }
 
 func traceHistory(c *call) (any, error) {
+	if err := c.s.MayEverywhere("search the history of a node", access.Read); err != nil {
+		return nil, err
+	}
 	var q HistoryQuery
 	if err := c.read(&q); err != nil {
 		return nil, err
@@ -142,7 +148,7 @@ func (c *call) gatherHistory(ids []string) (terms []HistoryTerm, silent []string
 }
 
 // joinHistory replaces the events of out with those of all nodes, and returns the notes about missing parts.
-func (c *call) joinHistory(out *Trace, ids []string) (notes []string) {
+func (c *call) joinHistory(b *master.Scope, out *Trace, ids []string) (notes []string) {
 	terms, silent := c.gatherHistory(ids)
 	if len(terms) == 0 { // the history is disabled, or belongs to the broker
 		return nil
@@ -174,6 +180,7 @@ func (c *call) joinHistory(out *Trace, ids []string) (notes []string) {
 		if t.MoreContexts {
 			notes = append(notes, fmt.Sprintf("The history after %s has more messages with this trace id than are shown.", moment(t.Since)))
 		}
+		t.keepReadable(b)
 		out.add(&t)
 		before = t
 	}
@@ -185,6 +192,20 @@ func (c *call) joinHistory(out *Trace, ids []string) (notes []string) {
 		notes = append(notes, silent...)
 	}
 	return notes
+}
+
+// keepReadable removes the events in destinations that the user may not read, and the contexts of their messages.
+func (t *HistoryTerm) keepReadable(b *master.Scope) {
+	all := len(t.Events)
+	t.Events = slices.DeleteFunc(t.Events, func(e TraceEvent) bool {
+		d, _ := message.ParseDestination(e.Destination) // no permission covers the zero destination
+		return b.MayRead(d) != nil
+	})
+	if len(t.Events) < all {
+		t.Contexts = slices.DeleteFunc(t.Contexts, func(c TraceContext) bool {
+			return !slices.ContainsFunc(t.Events, func(e TraceEvent) bool { return e.MessageID == "" || e.MessageID == c.MessageID })
+		})
+	}
 }
 
 func (t *Trace) add(term *HistoryTerm) {

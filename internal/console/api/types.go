@@ -333,6 +333,7 @@ type Subscription struct {
 	Name     string `json:"name"`
 	Topic    string `json:"topic"`
 	Selector string `json:"selector,omitempty"`
+	Owner    string `json:"owner,omitempty"`  // the user to whom it belongs
 	Shared   bool   `json:"shared,omitempty"` // several consumers may share its messages
 	Active   bool   `json:"active"`
 	Messages uint64 `json:"messages"`
@@ -343,7 +344,7 @@ type Subscription struct {
 }
 
 func subscriptionOf(d *master.DestinationStats) Subscription {
-	return Subscription{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, Shared: broker.IsShared(d.Durable), Active: d.Active, Messages: d.Pending, InFlight: d.InFlight, Dequeued: d.Dequeued,
+	return Subscription{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, Owner: d.User, Shared: broker.IsShared(d.Durable), Active: d.Active, Messages: d.Pending, InFlight: d.InFlight, Dequeued: d.Dequeued,
 		Balance: model.BalanceOf(d.Balance)}
 }
 

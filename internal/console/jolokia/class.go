@@ -262,7 +262,7 @@ func (a *responder) write(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.s.May(model.Admin, "write"); err != nil {
+	if err := a.s.HasRole(model.Admin, "write"); err != nil {
 		return nil, err
 	}
 	if rules := a.rulesFor(b); len(r.attributes) == 1 && !rules.Allows("write", r.attributes[0]) {

@@ -21,7 +21,7 @@ const domain = webaccess.BrokerDomain
 type view struct {
 	ctx  context.Context
 	s    *model.Session
-	b    *master.Broker // nil if this node is not the master
+	b    *master.Scope // nil if this node is not the master
 	st   console.Status
 	self name // the name of the broker's MBean
 
@@ -56,7 +56,7 @@ func (v *view) refresh() {
 	v.lists = view{}.lists
 }
 
-func cachedList[T any](v *view, list *[]T, read func(*master.Broker) []T) []T {
+func cachedList[T any](v *view, list *[]T, read func(*master.Scope) []T) []T {
 	if *list == nil && v.b != nil {
 		*list = read(v.b)
 	}
@@ -64,16 +64,16 @@ func cachedList[T any](v *view, list *[]T, read func(*master.Broker) []T) []T {
 }
 
 func (v *view) destinations() []master.DestinationStats {
-	return cachedList(v, &v.lists.destinations, (*master.Broker).Destinations)
+	return cachedList(v, &v.lists.destinations, (*master.Scope).Destinations)
 }
 func (v *view) consumers() []master.ConsumerStats {
-	return cachedList(v, &v.lists.consumers, (*master.Broker).Consumers)
+	return cachedList(v, &v.lists.consumers, (*master.Scope).Consumers)
 }
 func (v *view) connections() []master.ConnStats {
-	return cachedList(v, &v.lists.connections, (*master.Broker).Connections)
+	return cachedList(v, &v.lists.connections, (*master.Scope).Connections)
 }
 func (v *view) producers() []master.ProducerStats {
-	return cachedList(v, &v.lists.producers, (*master.Broker).Producers)
+	return cachedList(v, &v.lists.producers, (*master.Scope).Producers)
 }
 
 // connection returns the connection with an id, or nil if it has closed.

@@ -11,7 +11,7 @@ import (
 // totals writes the message counts of the whole broker, by reason. It includes reasons with a count
 // of 0, because Prometheus's increase() misses the first increment of a series that did not exist
 // before.
-func (p *page) totals(b *master.Broker) {
+func (p *page) totals(b *master.Scope) {
 	totals := b.Totals()
 	var exits, others []ledger.Reason
 	for r := range ledger.Reasons() {

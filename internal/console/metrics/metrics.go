@@ -98,7 +98,7 @@ func (p *page) broker(s *model.Session, t model.Totals) {
 }
 
 // protocols writes the traffic of each protocol that a client has used on this master.
-func (p *page) protocols(b *master.Broker) {
+func (p *page) protocols(b *master.Scope) {
 	all := b.Protocols()
 	for _, c := range []struct {
 		name, help string

@@ -27,7 +27,7 @@ func (s *Session) Copies() (backup.Source, error) {
 
 // BeginCopy creates a checkpoint for a backup, and records the operation in the audit log.
 func (s *Session) BeginCopy(begin func(backup.Source) error) error {
-	return s.change(Admin, "copy the store", s.Status().Node, func() error {
+	return s.changeAs(Admin, "copy the store", s.Status().Node, func() error {
 		from, err := s.Copies()
 		if err != nil {
 			return err

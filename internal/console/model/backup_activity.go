@@ -28,7 +28,10 @@ func (m *Model) Backups() (backup.Activity, error) {
 
 // RecordBackup records that a backup of this node is complete.
 func (s *Session) RecordBackup(ctx context.Context, r backup.Receipt) error {
-	return s.change(Admin, "complete a backup", fmt.Sprintf("%.200s", r.Location), func() error {
+	return s.changeAs(Admin, "complete a backup", fmt.Sprintf("%.200s", r.Location), func() error {
+		if err := s.May(Admin, "complete a backup"); err != nil {
+			return err
+		}
 		k := s.keeper()
 		if k == nil {
 			return errors.New("this node is not a cluster member, so it has no backups")

@@ -18,8 +18,8 @@ func (s *Session) withUser(ctx context.Context) context.Context {
 // RestoreFromBin restores purged, removed or deleted messages from the bin. If the restore has to
 // recreate a queue or a subscription, the user needs the role admin.
 func (s *Session) RestoreFromBin(ctx context.Context, id string) (c master.Change, err error) {
-	err = s.changeBinEntry("bring back", id, func(b *master.Broker, n uint64) error {
-		restore := func(ctx context.Context, b *master.Broker) (master.Change, error) { return b.RestoreFromBin(ctx, n) }
+	err = s.changeBinEntry("bring back", id, func(b *master.Scope, n uint64) error {
+		restore := func(ctx context.Context, b *master.Scope) (master.Change, error) { return b.RestoreFromBin(ctx, n) }
 		c, err = bulkOp(restore).complete(ctx, b)
 		return err
 	})
@@ -28,12 +28,12 @@ func (s *Session) RestoreFromBin(ctx context.Context, id string) (c master.Chang
 
 // Forget permanently deletes an entry of the bin.
 func (s *Session) Forget(ctx context.Context, id string) error {
-	return s.changeBinEntry("empty the bin", id, func(b *master.Broker, n uint64) error { return b.Forget(s.withUser(ctx), n) })
+	return s.changeBinEntry("empty the bin", id, func(b *master.Scope, n uint64) error { return b.Forget(s.withUser(ctx), n) })
 }
 
-func (s *Session) changeBinEntry(do, id string, fn func(*master.Broker, uint64) error) error {
+func (s *Session) changeBinEntry(do, id string, fn func(*master.Scope, uint64) error) error {
 	if err := s.May(Operator, do); err != nil {
-		return s.change(Operator, do, id, nil)
+		return s.changeAs(Operator, do, id, nil)
 	}
 	b, err := s.Serving()
 	if err != nil {
@@ -51,11 +51,11 @@ func (s *Session) changeBinEntry(do, id string, fn func(*master.Broker, uint64) 
 	if d.How == store.HowDeleted || !originExists(b, &d) {
 		required = Admin
 	}
-	return s.change(required, do, fmt.Sprintf("%s: %d messages, %s", subject, d.Messages, d.How), func() error { return fn(b, d.ID) })
+	return s.changeAs(required, do, fmt.Sprintf("%s: %d messages, %s", subject, d.Messages, d.How), func() error { return fn(b, d.ID) })
 }
 
 // originExists reports whether the queue or durable subscription of a bin entry exists.
-func originExists(b *master.Broker, d *master.Discard) bool {
+func originExists(b *master.Scope, d *master.Discard) bool {
 	if d.Durable == nil {
 		_, exists := b.Destination(d.Destination)
 		return exists

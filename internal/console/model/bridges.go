@@ -140,7 +140,7 @@ func (d *bridgeDemand) includes(queue string) bool {
 
 // addConsumers adds the queue consumers and the non-durable topic subscriptions of the connected
 // bridges.
-func addConsumers(b *master.Broker, byClient map[string]*bridgeDemand) {
+func addConsumers(b *master.Scope, byClient map[string]*bridgeDemand) {
 	if len(byClient) == 0 {
 		return
 	}

@@ -51,7 +51,7 @@ func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 // A diagnosis collects the reasons why one queue is stalled.
 type diagnosis struct {
 	m           *Model
-	b           *master.Broker
+	b           *master.Scope
 	name        string
 	d           master.DestinationStats
 	consumers   []master.ConsumerStats

@@ -19,7 +19,7 @@ func (s *Session) Drain(ctx context.Context, member string, undo bool) error {
 	if undo {
 		do = "undo drain"
 	}
-	return s.change(Admin, do, cmp.Or(member, s.Status().Node), func() error {
+	return s.changeAs(Admin, do, cmp.Or(member, s.Status().Node), func() error {
 		d, ok := s.Node.(Drainer)
 		if !ok {
 			return errors.New("cannot drain: this node accepts no clients")

@@ -83,7 +83,7 @@ func timeAsMaster(elapsed time.Duration, now, masterSince time.Time) time.Durati
 func (m *Model) SampleHistory(ctx context.Context, now time.Time, elapsed time.Duration) []byte {
 	status := m.Status()
 	m.history.AddFailovers(status.Failovers)
-	b, err := m.Serving()
+	b, err := m.Node.Serving()
 	if err != nil {
 		m.history.Skip()
 		return nil

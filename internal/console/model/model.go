@@ -7,7 +7,7 @@
 //	                     Session                 the user, role checks, the audit log
 //	                     Model                   destinations, clients, messages, health, diagnosis
 //	                       │
-//	              master.Broker, Node            the master's broker; cluster and configuration
+//	              master.Scope, Node             the broker within the user's permissions; cluster and configuration
 //
 // Package broker defines the types for destinations, subscriptions, connections and producers.
 package model
@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/config"
@@ -32,7 +33,7 @@ type Node interface {
 	console.Node
 	console.Witness
 
-	// Serving returns the broker, or console.ErrNotMaster.
+	// Serving returns the whole broker, or console.ErrNotMaster. Requests use Model.Serving instead.
 	Serving() (*master.Broker, error)
 	Facts() Facts
 	Figures() Figures
@@ -62,10 +63,18 @@ type Connector struct {
 	Protocols []string
 }
 
-// Model provides the management data of one node. It is safe for concurrent use.
+// Model provides the management data of one node. It is safe for concurrent use. The Model of a Session has only the
+// destinations that the permissions of its user cover.
 type Model struct {
 	Node
-	Dial   forward.Dial  // nil outside a cluster; must be set before the first request
+	Dial forward.Dial // nil outside a cluster; must be set before the first request
+	*nodeState
+
+	principal *broker.Principal // see User
+}
+
+// nodeState is the part of a Model that all sessions share.
+type nodeState struct {
 	Traces trace.History // of this node's terms as master
 
 	requests requestIDs
@@ -77,7 +86,7 @@ type Model struct {
 
 // New returns the model of a node. now returns the wall-clock time.
 func New(n Node, now func() time.Time) *Model {
-	return &Model{Node: n, now: now, history: history.New()}
+	return &Model{Node: n, nodeState: &nodeState{now: now, history: history.New()}}
 }
 
 // Now returns the node's current time.
@@ -111,14 +120,10 @@ type Totals struct {
 }
 
 // Sum returns the sums over all destinations of a broker.
-func Sum(b *master.Broker) Totals {
+func Sum(b *master.Scope) Totals {
 	t := Totals{Usage: b.Usage(), Connections: b.ConnectionCount()}
 	t.Messages = t.Usage.Stored
-	b.Walk(func(f *master.Found) bool {
-		d := f.Counted()
-		t.add(&d)
-		return true
-	})
+	b.Tally(t.add)
 	return t
 }
 

@@ -18,8 +18,8 @@ import (
 )
 
 // onMaster checks the user's role, calls fn with the master's broker, and writes an audit record.
-func (s *Session) onMaster(required Role, do, on string, fn func(*master.Broker) error) error {
-	return s.change(required, do, on, func() error {
+func (s *Session) onMaster(required Role, do, on string, fn func(*master.Scope) error) error {
+	return s.changeAs(required, do, on, func() error {
 		b, err := s.Serving()
 		if err != nil {
 			return s.Elsewhere(err)
@@ -53,12 +53,12 @@ func queue(name string) message.Destination {
 // Create creates a queue or a topic.
 func (s *Session) Create(ctx context.Context, d message.Destination) error {
 	d = s.Typed(d)
-	return s.onMaster(Admin, "create", d.String(), func(b *master.Broker) error { return b.Create(ctx, d) })
+	return s.onMaster(Admin, "create", d.String(), func(b *master.Scope) error { return b.Create(ctx, d) })
 }
 
 // Delete deletes a topic, or a queue with all its messages. It fails if the destination is in use.
 func (s *Session) Delete(ctx context.Context, d message.Destination) error {
-	return s.onMaster(Admin, "delete", d.String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Broker) error {
+	return s.onMaster(Admin, "delete", d.String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error {
 		if d.Kind.IsTopic() {
 			return b.DeleteTopic(d.Name)
 		}
@@ -68,7 +68,7 @@ func (s *Session) Delete(ctx context.Context, d message.Destination) error {
 
 // Purge removes all pending messages from a queue.
 func (s *Session) Purge(ctx context.Context, name string) error {
-	return s.onMaster(Operator, "purge", queue(name).String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Broker) error { return b.Purge(s.withUser(ctx), name) })
+	return s.onMaster(Operator, "purge", queue(name).String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error { return b.Purge(s.withUser(ctx), name) })
 }
 
 // Pause pauses or resumes the deliveries of a queue.
@@ -77,7 +77,7 @@ func (s *Session) Pause(ctx context.Context, name string, paused bool) error {
 	if paused {
 		do = "pause"
 	}
-	return s.onMaster(Operator, do, queue(name).String(), func(b *master.Broker) error {
+	return s.onMaster(Operator, do, queue(name).String(), func(b *master.Scope) error {
 		if !paused {
 			s.pauses.Delete(name)
 			return b.Resume(ctx, name)
@@ -105,10 +105,10 @@ func (m *Model) pausedBy(queue string) []string {
 }
 
 // A bulkOp is an operation on selected messages of a queue.
-type bulkOp func(context.Context, *master.Broker) (master.Change, error)
+type bulkOp func(context.Context, *master.Scope) (master.Change, error)
 
 // complete runs the operation, and fails unless it has processed all selected messages.
-func (fn bulkOp) complete(ctx context.Context, b *master.Broker) (master.Change, error) {
+func (fn bulkOp) complete(ctx context.Context, b *master.Scope) (master.Change, error) {
 	review := master.ReviewOf(ctx)
 	c, err := fn(master.WithReview(ctx, review), b)
 	switch {
@@ -132,7 +132,7 @@ func Skipped(c master.Change, cause string) (text string) {
 }
 
 func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *master.Selection, to string, fn bulkOp) (c master.Change, err error) {
-	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to+forceMark(master.ReviewOf(ctx).Force), func(b *master.Broker) (err error) {
+	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) (err error) {
 		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
 			return fmt.Errorf("%w: the selector %q is blank", ErrBad, sel.Selector)
 		}
@@ -144,7 +144,7 @@ func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *master.Se
 
 // Remove removes the selected messages from a queue.
 func (s *Session) Remove(ctx context.Context, name string, sel master.Selection) (master.Change, error) {
-	return s.runBulkOp(ctx, "remove messages", name, &sel, "", func(ctx context.Context, b *master.Broker) (master.Change, error) {
+	return s.runBulkOp(ctx, "remove messages", name, &sel, "", func(ctx context.Context, b *master.Scope) (master.Change, error) {
 		return b.Remove(s.withUser(ctx), name, sel)
 	})
 }
@@ -152,7 +152,7 @@ func (s *Session) Remove(ctx context.Context, name string, sel master.Selection)
 // Move moves the selected messages of a queue to another destination.
 func (s *Session) Move(ctx context.Context, name string, sel master.Selection, to message.Destination) (master.Change, error) {
 	to = s.Typed(to)
-	return s.runBulkOp(ctx, "move messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *master.Broker) (master.Change, error) {
+	return s.runBulkOp(ctx, "move messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *master.Scope) (master.Change, error) {
 		return b.Move(s.withUser(ctx), name, sel, to)
 	})
 }
@@ -160,7 +160,7 @@ func (s *Session) Move(ctx context.Context, name string, sel master.Selection, t
 // Copy copies the selected messages of a queue to another destination.
 func (s *Session) Copy(ctx context.Context, name string, sel master.Selection, to message.Destination) (master.Change, error) {
 	to = s.Typed(to)
-	return s.runBulkOp(ctx, "copy messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *master.Broker) (master.Change, error) {
+	return s.runBulkOp(ctx, "copy messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *master.Scope) (master.Change, error) {
 		if to == queue(name) { // copying a queue to itself would duplicate its messages
 			return master.Change{}, fmt.Errorf("%w: the source and the target are both %s", ErrBad, to)
 		}
@@ -171,7 +171,7 @@ func (s *Session) Copy(ctx context.Context, name string, sel master.Selection, t
 
 // Retry moves messages from a dead letter queue back to their original destinations.
 func (s *Session) Retry(ctx context.Context, name string, sel master.Selection) (master.Change, error) {
-	return s.runBulkOp(ctx, "retry", name, &sel, "", func(ctx context.Context, b *master.Broker) (master.Change, error) {
+	return s.runBulkOp(ctx, "retry", name, &sel, "", func(ctx context.Context, b *master.Scope) (master.Change, error) {
 		return b.SendBack(s.withUser(ctx), name, sel)
 	})
 }
@@ -207,7 +207,7 @@ func (s *Session) SendAsClient(ctx context.Context, m *message.Message) (id stri
 }
 
 func (s *Session) post(ctx context.Context, required Role, m *message.Message) (id string, err error) {
-	err = s.onMaster(required, "send", m.Destination.String(), func(b *master.Broker) (err error) {
+	err = s.onMaster(required, "send", m.Destination.String(), func(b *master.Scope) (err error) {
 		if b.ChangesSchedules(m) {
 			if err := s.May(Operator, "remove scheduled messages"); err != nil {
 				return err
@@ -234,7 +234,7 @@ func (s *Session) post(ctx context.Context, required Role, m *message.Message) (
 // DropGroup releases a message group of a queue from its consumer. An empty group name releases all
 // groups. It returns the number of released groups.
 func (s *Session) DropGroup(ctx context.Context, name, group string) (n int, err error) {
-	err = s.onMaster(Operator, "drop-group", queue(name).String()+" "+group, func(b *master.Broker) (err error) {
+	err = s.onMaster(Operator, "drop-group", queue(name).String()+" "+group, func(b *master.Scope) (err error) {
 		n, err = b.DropGroup(ctx, name, group)
 		return err
 	})
@@ -244,12 +244,12 @@ func (s *Session) DropGroup(ctx context.Context, name, group string) (n int, err
 // Subscribe creates an inactive durable subscription.
 func (s *Session) Subscribe(ctx context.Context, sub store.Subscription) error {
 	sub.Topic = s.Typed(message.Destination{Kind: message.Topic, Name: sub.Topic}).Name
-	return s.onMaster(Admin, "create subscription", describeSubscription(sub.Client, sub.Name), func(b *master.Broker) error { return b.CreateDurable(ctx, sub) })
+	return s.onMaster(Admin, "create subscription", describeSubscription(sub.Client, sub.Name), func(b *master.Scope) error { return b.CreateDurable(ctx, sub) })
 }
 
 // Unsubscribe deletes a durable subscription and its pending messages.
 func (s *Session) Unsubscribe(ctx context.Context, client, name string) error {
-	return s.onMaster(Admin, "delete subscription", describeSubscription(client, name)+forceMark(master.ReviewOf(ctx).Force), func(b *master.Broker) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
+	return s.onMaster(Admin, "delete subscription", describeSubscription(client, name)+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
 }
 
 func describeSubscription(client, name string) string {
@@ -258,12 +258,12 @@ func describeSubscription(client, name string) string {
 
 // Disconnect closes a client connection.
 func (s *Session) Disconnect(id string) error {
-	return s.onMaster(Admin, "disconnect", id, func(b *master.Broker) error { return b.Disconnect(id) })
+	return s.onMaster(Admin, "disconnect", id, func(b *master.Scope) error { return b.Disconnect(id) })
 }
 
 // RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
-	return s.onMaster(Operator, "remove-job", id+forceMark(master.ReviewOf(ctx).Force), func(b *master.Broker) error { return explainJobNumber(id, b.RemoveJob(s.withUser(ctx), id)) })
+	return s.onMaster(Operator, "remove-job", id+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error { return explainJobNumber(id, b.RemoveJob(s.withUser(ctx), id)) })
 }
 
 // explainJobNumber adds the remedy if a request has failed because it names a job by its number. A number cannot
@@ -281,12 +281,12 @@ func (s *Session) RemoveJobs(ctx context.Context, from, to time.Time) error {
 	if !from.IsZero() || !to.IsZero() {
 		target, last = from.Format(time.RFC3339)+" to "+to.Format(time.RFC3339), to.UnixMilli()
 	}
-	return s.onMaster(Operator, "remove-job", target, func(b *master.Broker) error { return b.RemoveJobs(s.withUser(ctx), from.UnixMilli(), last) })
+	return s.onMaster(Operator, "remove-job", target, func(b *master.Scope) error { return b.RemoveJobs(s.withUser(ctx), from.UnixMilli(), last) })
 }
 
 // Reschedule changes the due time of a scheduled message.
 func (s *Session) Reschedule(ctx context.Context, id string, at time.Time) error {
-	return s.onMaster(Operator, "move-job", id, func(b *master.Broker) error { return explainJobNumber(id, b.Reschedule(ctx, id, at)) })
+	return s.onMaster(Operator, "move-job", id, func(b *master.Scope) error { return explainJobNumber(id, b.Reschedule(ctx, id, at)) })
 }
 
 // EndTransaction commits or rolls back a prepared XA transaction branch.
@@ -295,19 +295,16 @@ func (s *Session) EndTransaction(ctx context.Context, name string, commit bool) 
 	if commit {
 		do = "commit-transaction"
 	}
-	return s.onMaster(Admin, do, name, func(b *master.Broker) error { return b.EndBranch(ctx, name, commit) })
+	return s.onMaster(Admin, do, name, func(b *master.Scope) error { return b.EndBranch(ctx, name, commit) })
 }
 
 // HandOver transfers leadership to the named node, or to the best slave if to is empty.
 func (s *Session) HandOver(ctx context.Context, to string) error {
-	return s.change(Admin, "transfer", to+forceMark(master.ReviewOf(ctx).Force), func() error { return s.Transfer(ctx, to) })
+	return s.changeAs(Admin, "transfer", to+forceMark(master.ReviewOf(ctx).Force), func() error { return s.Transfer(ctx, to) })
 }
 
 // ResetStatistics resets the counters of one destination, or of all destinations if d is the zero
 // value.
 func (s *Session) ResetStatistics(d message.Destination) error {
-	return s.onMaster(Operator, "reset statistics", d.String(), func(b *master.Broker) error {
-		b.ResetStatistics(d)
-		return nil
-	})
+	return s.onMaster(Operator, "reset statistics", d.String(), func(b *master.Scope) error { return b.ResetStatistics(d) })
 }

@@ -18,7 +18,7 @@ func (m *Model) CachedSelectors(ctx context.Context, queue string) ([]string, er
 // DeleteCachedSelectors deletes one cached selector of a queue, or all of them if selector is empty.
 // It returns the number of deleted selectors.
 func (s *Session) DeleteCachedSelectors(ctx context.Context, name, selector string) (n int, err error) {
-	err = s.onMaster(Admin, "drop-selector", queue(name).String()+" "+selector, func(b *master.Broker) (err error) {
+	err = s.onMaster(Admin, "drop-selector", queue(name).String()+" "+selector, func(b *master.Scope) (err error) {
 		n, err = b.DeleteCachedSelectors(ctx, name, selector)
 		return err
 	})

@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/security/access"
 )
 
 // A Role is a user's permission level in the console. Each role includes the permissions of the
@@ -38,11 +42,26 @@ type User struct {
 	OfBroker bool
 	Password string
 
+	// Principal has the permissions of a user of the broker, within which the role applies. nil means no limit.
+	Principal *broker.Principal
+
 	// Foreign is non-nil if the request may be a cross-site request forgery, and gives the reason.
 	// Such a request can read but cannot change anything.
 	Foreign error
 
 	Record string // identifies the login for later checks; empty for the local socket
+}
+
+// Covers reports whether u may still complete a request that has begun as earlier. The permissions for single
+// destinations do not count, because Model.Serving applies the current ones.
+func (u *User) Covers(earlier *User) bool {
+	lostClient := earlier.Client && !u.Client
+	if u.Role < earlier.Role || lostClient || u.OfBroker != earlier.OfBroker {
+		return false
+	}
+	return !slices.ContainsFunc([]access.Right{access.Read, access.Write, access.Delete}, func(r access.Right) bool {
+		return reachesAll(earlier.Principal, r) && !reachesAll(u.Principal, r)
+	})
 }
 
 // ErrForbidden is returned when the user lacks the required role.
@@ -60,11 +79,24 @@ type Session struct {
 var ErrForeign = errors.New("cross-site request refused")
 
 // With returns a session for a user.
-func (m *Model) With(u User) *Session { return &Session{Model: m, User: u} }
+func (m *Model) With(u User) *Session {
+	scoped := *m
+	scoped.principal = u.Principal
+	return &Session{Model: &scoped, User: u}
+}
 
-// May returns an error if the user lacks the required role, or if a request for a change may be a
-// cross-site request. The error message quotes action.
+// May is HasRole for an action that does not use Serving. What only an administrator may read, such as a backup or the
+// audit log, covers all destinations, and so also needs the permission to read them.
 func (s *Session) May(required Role, action string) error {
+	if err := s.HasRole(required, action); err != nil || required < Admin {
+		return err
+	}
+	return s.MayEverywhere(action, access.Read)
+}
+
+// HasRole returns an error if the user lacks the required role, or if a request for a change may be a
+// cross-site request. The error message quotes action.
+func (s *Session) HasRole(required Role, action string) error {
 	switch {
 	case required != Monitor && s.User.Foreign != nil:
 		return s.User.Foreign
@@ -74,10 +106,21 @@ func (s *Session) May(required Role, action string) error {
 	return fmt.Errorf("%w: the action \"%s\" requires the role %s, but %s has the role %s", ErrForbidden, action, required, s.User.Name, s.User.Role)
 }
 
-// change calls fn if the user has the required role. It writes an audit record, even if the
-// operation is refused or fails.
+// change is changeAs for an operation on the cluster. Such an operation can open or destroy any destination, so it
+// needs all permissions.
 func (s *Session) change(required Role, do, on string, fn func() error) error {
-	err := s.May(required, do)
+	return s.changeAs(required, do, on, func() error {
+		if err := s.MayEverywhere(do, access.Read, access.Write, access.Delete); err != nil {
+			return err
+		}
+		return fn()
+	})
+}
+
+// changeAs calls fn if the user has the required role. It writes an audit record, even if the
+// operation is refused or fails. fn must check the permissions for the destinations that it uses.
+func (s *Session) changeAs(required Role, do, on string, fn func() error) error {
+	err := s.HasRole(required, do)
 	if err == nil {
 		err = fn()
 	}

@@ -15,7 +15,7 @@ type Verifier interface {
 
 // Verify compares the replicas. A difference is a result, not an error.
 func (s *Session) Verify(ctx context.Context) (result console.Verification, err error) {
-	err = s.change(Admin, "verify", "the cluster", func() (err error) {
+	err = s.changeAs(Admin, "verify", "the cluster", func() (err error) {
 		v, ok := s.Node.(Verifier)
 		if !ok {
 			return errors.New("cannot verify: this node has no open store")

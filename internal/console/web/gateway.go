@@ -96,7 +96,7 @@ func nameInPath(path string) string {
 }
 
 // destination parses the destination of a request. A name without a type is a topic. b may be nil.
-func (g *gateway) destination(r *http.Request, b *master.Broker) (message.Destination, error) {
+func (g *gateway) destination(r *http.Request, b *master.Scope) (message.Destination, error) {
 	name := cmp.Or(r.FormValue("destination"), nameInPath(r.URL.Path))
 	patterns, separators, respelled := g.patterns(), "", false
 	if b != nil {

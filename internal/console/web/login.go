@@ -277,8 +277,7 @@ func withReason(earlier, err error) error {
 	return earlier
 }
 
-// groupRoles maps the groups of broker users to console roles. Other groups grant no role, because
-// a user with access to some queues must not see all queues.
+// groupRoles maps the groups of broker users to console roles. Other groups grant no role.
 var groupRoles = map[string]model.Role{
 	"admin": model.Admin, "admins": model.Admin, "administrators": model.Admin,
 	"operator": model.Operator, "operators": model.Operator, "monitor": model.Monitor, "monitors": model.Monitor,

@@ -348,7 +348,7 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*m
 	a.login = k
 	caller = forward.Caller{Name: k.user.Name, Source: r.RemoteAddr, Port: s.cfg.Scheme, Record: k.user.Record, Via: caller.Via,
 		Role: int(k.user.Role), Jolokia: re.jolokia, Connection: s.connectionOf(r)}
-	k.user.Source, k.user.Foreign = caller.Origin(), checkOrigin(r)
+	k.user.Source, k.user.Foreign, k.user.Principal = caller.Origin(), checkOrigin(r), k.principal()
 	session := s.cfg.Model.With(k.user)
 	if err == nil {
 		err = re.admit(r, &k)

@@ -80,8 +80,8 @@ func (a *admission) check(afterWait bool) error {
 	}
 	now, by := a.s.enter(noResponse{}, a.head, a)
 	expires, closes := a.login.expiry()
-	if now == nil || afterWait && closes && !time.Now().Before(expires) ||
-		now.User.Role < a.user.Role || a.user.Client && !now.User.Client || now.User.OfBroker != a.user.OfBroker || by.Jolokia != a.jolokia {
+	expired := afterWait && closes && !time.Now().Before(expires)
+	if now == nil || expired || !now.User.Covers(&a.user) || by.Jolokia != a.jolokia {
 		a.lapsed = fmt.Errorf("%w: the login or its permissions have changed during the request", model.ErrForbidden)
 		a.cancel(a.lapsed)
 	}

@@ -495,8 +495,8 @@ func TestBrokerUserPermissions(t *testing.T) {
 	s := openFor(t, nil, &access.Guard{Login: users, Permissions: &access.Permissions{}})
 	s.Send(t, "orders", "1")
 	for _, user := range []string{"ann:secret", "guest:"} {
-		if code, body := s.do(request{path: "/api/v1/queues/orders", user: user}); code != 200 {
-			t.Errorf("%s cannot read the queue: %d %s", user, code, body)
+		if code, body := s.do(request{path: "/api/v1/queues/orders", user: user}); code != http.StatusNotFound {
+			t.Errorf("%s sees the queue: %d %s", user, code, body)
 		}
 		for _, a := range []request{
 			{method: "POST", path: "/api/message/orders?type=queue", body: "x"},

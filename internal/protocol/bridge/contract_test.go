@@ -195,6 +195,7 @@ func TestEachConnectorUsesItsOwnLogin(t *testing.T) {
 			users.Add(name, name, name)
 			rights.Entries = append(rights.Entries, access.Entry{Kind: access.Topic, Pattern: name, Read: []string{name}, Write: []string{name}, Admin: []string{name}})
 		}
+		rights.Entries = append(rights.Entries, access.Entry{Kind: access.Queue, Pattern: access.BridgeQueue, Write: names})
 		g := &access.Guard{Login: users, Permissions: rights}
 		if c.token {
 			g.Login = tokenLogin{users}

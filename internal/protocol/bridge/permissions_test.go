@@ -30,6 +30,7 @@ const allAdvisories = advisories + ">"
 
 func guardFor(patterns []string) *access.Guard {
 	users, rights := access.NewUsers(), &access.Permissions{}
+	rights.Entries = []access.Entry{{Kind: access.Queue, Pattern: access.BridgeQueue, Write: []string{"*"}}}
 	for user, all := range map[string][]string{"app": {">"}, "hr": {"hr.>", allAdvisories}, "net": patterns} {
 		users.Add(user, user, user)
 		for _, pattern := range all {

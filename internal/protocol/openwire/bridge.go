@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
@@ -38,7 +39,7 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 		return
 	}
 	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection
-	if info.BrokerID != nil {
+	if info.BrokerID != nil && info.BrokerID.Value != broker.MigrationClient { // a migration needs neither the powers nor the grant of a bridge
 		c.remoteBrokerPath = formatPath([]*wire.BrokerID{info.BrokerID})
 	}
 	c.networkProperties = info.NetworkProperties

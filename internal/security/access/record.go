@@ -252,9 +252,7 @@ func (g *Guard) passwordModules() Modules {
 // come from another guard.
 func (g *Guard) SharesModuleOf(id *Identity) bool {
 	for i, a := range id.method.answers {
-		used := id.method.chain[i].Check
-		same := func(m Module) bool { return shareUsers(m.Check, used) }
-		if a.verdict == passed && classOf(used) != anyoneModule && slices.ContainsFunc(g.passwordModules(), same) {
+		if a.verdict == passed && g.hasUsersOf(id.method.chain[i].Check) {
 			return true
 		}
 	}

@@ -20,7 +20,7 @@ export default function subscribers(path, query) {
   const view = list(["subscriptions"], query, {
     title: "Durable subscribers", empty: "No durable subscriptions found.", key: (s) => `${s.client}\n${s.name}`, actions: [create],
     columns: [
-      { label: "Client ID", value: (s) => s.client }, { label: "Subscription name", value: (s) => s.name, cell: (s) => el("a", { href: to(["subscriptions", s.name], { client: s.client }) }, s.name) }, { label: "Topic", value: (s) => s.topic }, { label: "Selector", value: (s) => s.selector },
+      { label: "Client ID", value: (s) => s.client }, { label: "Subscription name", value: (s) => s.name, cell: (s) => el("a", { href: to(["subscriptions", s.name], { client: s.client }) }, s.name) }, { label: "Topic", value: (s) => s.topic }, { label: "Selector", value: (s) => s.selector }, { label: "Owner", value: (s) => s.owner },
       { label: "State", value: (s) => (s.active ? "active" : "offline") + (s.shared ? ", shared" : "") }, { label: "Pending", number: true, value: (s) => count(s.messages) }, { label: "Dequeued", number: true, value: (s) => count(s.dequeued) },
       otherOutcomes,
       { label: "", value: () => "", cell: (s) => el("span", { class: "actions" }, button("Delete …", () => drop(s), { role: "admin", danger: true })) },

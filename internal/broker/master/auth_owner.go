@@ -1,0 +1,149 @@
+package master
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// A durable subscription or an MQTT session belongs to the user who has last opened it. Any other user needs the admin
+// permission for its topics. A guest owns nothing, because anybody can log in as a guest.
+
+// ownerKey is the record in queueState that names the owner of a durable subscription. The subscriptions of an MQTT
+// session have none, because the session's notes name their owner.
+const ownerKey = "owner"
+
+// ownerOf returns the name of the user who owns a durable subscription, or "".
+func (ds *durables) ownerOf(box *mailbox) string {
+	if session.IsSubscription(box.durable.Name) {
+		return ds.master.sessions.ownerOf(box.durable.Client)
+	}
+	name, _ := url.QueryUnescape(ds.master.retained.state.get(box.id, ownerKey)) // takeDurable has escaped it
+	return name
+}
+
+// ownerOf returns the name of the user who owns an MQTT session, or "". A shared subscription of MQTT belongs to no
+// session [MQTT 5 §4.8.2].
+func (ss *sessions) ownerOf(client string) string {
+	for _, note := range ss.master.retained.notesOf(client) {
+		if record, ok := strings.CutPrefix(note, broker.OwnerNotePrefix); ok {
+			return access.ProvenUser(record)
+		}
+	}
+	return ""
+}
+
+// provenUser returns the name of the connection's user in its stored form, or "" for a guest.
+func (c *localConn) provenUser() string { return access.ProvenUser(c.UserRecord()) }
+
+// mayTake returns an error if a durable subscription belongs to another user, and this user may not take it over.
+func (c *localConn) mayTake(box *mailbox) error {
+	if !c.authEnabled() {
+		return nil
+	}
+	if !c.master.retained.state.awaitLoaded() {
+		return broker.NotServing()
+	}
+	if owner := c.master.durables.ownerOf(box); owner == "" || owner == c.provenUser() {
+		return nil
+	}
+	if c.Info().Via != "" && strings.HasPrefix(box.durable.Name, bridgePrefix) { // its name is predictable, so a client could occupy it
+		return nil
+	}
+	err := c.mayAll(access.Delete, box.dest)
+	if broker.KindOf(err) != broker.KindSecurity {
+		return err
+	}
+	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to use the subscription of another user: %s", c.Info().User, broker.Clip(box.durable.Name))
+}
+
+// takeDurable makes the user the owner of a durable subscription that it opens. The commands for imports and migrations
+// act for the subscriber, and so leave the owner unchanged.
+func (s *subscription) takeDurable(box *mailbox) error {
+	c := s.conn
+	if !c.authEnabled() {
+		return nil
+	}
+	ds, state := &c.master.durables, &c.master.retained.state
+	ds.taking.Lock()
+	err := c.mayTake(box)
+	previous, user := ds.ownerOf(box), c.provenUser()
+	keepsOwner := previous == user || c.isTool() || session.IsSubscription(box.durable.Name)
+	if err != nil || keepsOwner {
+		ds.taking.Unlock()
+		return err
+	}
+	state.set(box.id, ownerKey, url.QueryEscape(user))
+	ds.taking.Unlock()
+	if previous != "" && c.master.host.ShouldLog("new owner") {
+		c.master.cfg.Logger.Info("A durable subscription has a new owner", "client", broker.Clip(box.durable.Client), "subscription", broker.Clip(box.durable.Name),
+			"user", broker.Clip(user), "previous", broker.Clip(previous))
+	}
+	if s.spec.Resumed { // no answer depends on the record, and many subscriptions resume together
+		return nil
+	}
+	return state.sync("subscribe")
+}
+
+// mayTakeSession is mayTake for the MQTT session of the connection's client id. A session without topics needs the
+// permission for all topics, or any user could lock its owner out.
+func (c *localConn) mayTakeSession() error {
+	client := c.Info().ClientID
+	if owner := c.master.sessions.ownerOf(client); owner == "" || owner == c.provenUser() {
+		return nil
+	}
+	topics := c.topicsOfSession(client)
+	if len(topics) == 0 {
+		topics = []string{">"}
+	}
+	for _, name := range topics {
+		if err := c.mayAll(access.Delete, message.Topics(name)); err != nil {
+			return c.RefuseSession(err)
+		}
+	}
+	return nil
+}
+
+// topicsOfSession returns the topics of the stored subscriptions and the delayed will of the connection's MQTT session.
+func (c *localConn) topicsOfSession(client string) (topics []string) {
+	for _, s := range c.master.sessions.durablesOf(client) {
+		topics = append(topics, s.Topic)
+	}
+	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
+		if _, topic, ok := wildcard.CutElements(name, 2); ok && session.IsQueueOf(name, client) {
+			topics = append(topics, topic)
+		}
+	}
+	for filter, s := range session.Parse(c.master.retained.notesOf(client)).Subscriptions {
+		topic := c.master.dotted(message.Topics(session.SwapSeparators(filter))).Name
+		isListed := slices.Contains(topics, topic) || slices.Contains(topics, "VirtualTopic."+topic)
+		if !s.Member && !isListed {
+			topics = append(topics, topic)
+		}
+	}
+	if will := c.master.wills.delayedDestination(c); !will.IsZero() {
+		topics = append(topics, will.Name)
+	}
+	return topics
+}
+
+// durablesOf returns the durable subscriptions of an MQTT session, including the shared ones that it has joined.
+func (ss *sessions) durablesOf(client string) []store.Subscription {
+	reg := &ss.master.registry
+	all := slices.DeleteFunc(reg.durablesOfClient(client), func(s store.Subscription) bool { return !session.IsSubscription(s.Name) })
+	for filter, s := range session.Parse(ss.master.retained.notesOf(client)).Subscriptions {
+		if group, topics, _ := strings.Cut(strings.TrimPrefix(filter, broker.SharedPrefix), "/"); s.Member {
+			if box := reg.recipient(broker.SharedPrefix+group, session.SharedNamePrefix+topics); box != nil {
+				all = append(all, *box.durable)
+			}
+		}
+	}
+	return all
+}
