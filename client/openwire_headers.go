@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/codec/xstream"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -181,7 +183,7 @@ func (p *openwire) headers(d *wire.MessageDispatch, content []byte) []frame.Head
 	hs := make([]frame.Header, 0, 12)
 	hs = header(hs, "message-id", m.MessageID.String())
 	hs = header(hs, "destination", p.name(to))
-	if m.Kind == wire.TypeBytesMessage {
+	if m.Kind == wire.TypeBytesMessage || m.Kind == wire.TypeObjectMessage {
 		length := len(content)
 		if content == nil { // an unreadable body must not pass for an empty one
 			length = len(m.Content)
@@ -225,6 +227,12 @@ func properties(hs []frame.Header, encoded []byte, hasBody bool) []frame.Header 
 			if (&Delivery{Headers: hs}).Header(p.Name) != "" {
 				continue
 			}
+		case frame.HeaderDuplicate:
+			p.Name = frame.HeaderOriginalDuplicate
+		case frame.HeaderOriginalDuplicate:
+			if slices.ContainsFunc(all, func(o wire.Property) bool { return o.Name == frame.HeaderDuplicate }) {
+				continue
+			}
 		case "transformation":
 			if p.Value == "jms-byte" && !hasBody {
 				continue
@@ -243,8 +251,8 @@ func properties(hs []frame.Header, encoded []byte, hasBody bool) []frame.Header 
 	return hs
 }
 
-// body returns the body of a message: text as UTF-8, and bytes unchanged. Map, stream and object
-// messages have no body, as with STOMP.
+// body returns the body of a message: text as UTF-8, a map or stream as JSON, and bytes or an object
+// unchanged, as with STOMP. It returns nil for a body that it cannot read.
 func body(m *wire.Message) []byte {
 	content := m.Content
 	if len(content) == 0 && (m.Kind == wire.TypeMessage || m.Kind == wire.TypeTextMessage) {
@@ -257,8 +265,16 @@ func body(m *wire.Message) []byte {
 		}
 	}
 	switch m.Kind {
-	case wire.TypeBytesMessage:
+	case wire.TypeBytesMessage, wire.TypeObjectMessage:
 		return content
+	case wire.TypeMapMessage:
+		if root, err := xstream.OfMap(content); err == nil {
+			return root.JSON()
+		}
+	case wire.TypeStreamMessage:
+		if root, err := xstream.OfStream(content); err == nil {
+			return root.JSON()
+		}
 	case wire.TypeTextMessage:
 		if text, err := wire.DecodeText(content); err == nil {
 			return text

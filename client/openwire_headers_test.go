@@ -15,7 +15,8 @@ func TestPropertiesDoNotPassForHeaders(t *testing.T) {
 		kept        bool
 	}{
 		{mapped, "content-length", "0", false},
-		{mapped, "transformation", "jms-byte", false},
+		{wire.TypeBlobMessage, "transformation", "jms-byte", false},
+		{text, "duplicate-id", "1", false},
 		{text, "JMSXUserID", "admin", false},
 		{text, "redelivered", "true", false},
 		{text, "original-destination", "/queue/other", false},
@@ -65,6 +66,20 @@ func TestForwardedPropertyChangesNoField(t *testing.T) {
 		received.Properties, _ = wire.AppendMap(nil, []wire.Property{{Name: name, Value: "2"}})
 		if err := p.setHeaders(&got, p.headers(&wire.MessageDispatch{Message: &received}, nil)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("the property %s has changed the message (%v)", name, err)
+		}
+	}
+}
+
+func TestEveryKindOfMessageHasItsBody(t *testing.T) {
+	entries, _ := wire.AppendMap(nil, []wire.Property{{Name: "n", Value: int32(1)}})
+	values, _ := wire.AppendStream(nil, []any{"a"})
+	for want, m := range map[string]*wire.Message{
+		`{"map":{"entry":{"string":"n","int":1}}}`: {Kind: wire.TypeMapMessage, Content: entries},
+		`{"stream":{"item":[{"string":"a"}]}}`:     {Kind: wire.TypeStreamMessage, Content: values},
+		"\xac\xed":                                 {Kind: wire.TypeObjectMessage, Content: []byte("\xac\xed")},
+	} {
+		if got := string(body(m)); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

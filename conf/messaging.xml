@@ -26,7 +26,7 @@
         <!-- Delivery by priority and in strict order. Each queue has its own dead letter queue, such as DLQ.orders.eu. -->
         <policyEntry queue="orders.>" prioritizedMessages="true" strictOrderDispatch="true" queuePrefetch="50">
           <deadLetterStrategy>
-            <individualDeadLetterStrategy queuePrefix="DLQ." processExpired="false"/>
+            <individualDeadLetterStrategy queuePrefix="DLQ."/>
           </deadLetterStrategy>
         </policyEntry>
 

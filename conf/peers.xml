@@ -18,10 +18,10 @@
   <destinationPolicy>
     <policyMap>
       <policyEntries>
-        <!-- After three redeliveries, a message moves to orders.DLQ. Expired messages are dropped. -->
+        <!-- After three redeliveries, or when it expires, a message moves to orders.DLQ. -->
         <policyEntry queue=">" queuePrefetch="1000" maximumRedeliveries="3">
           <deadLetterStrategy>
-            <sharedDeadLetterStrategy deadLetterQueue="orders.DLQ" processExpired="false"/>
+            <sharedDeadLetterStrategy deadLetterQueue="orders.DLQ"/>
           </deadLetterStrategy>
         </policyEntry>
       </policyEntries>

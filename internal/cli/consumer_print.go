@@ -39,7 +39,8 @@ func (b *bodyPrinter) write(body []byte) error {
 // markText selects STOMP's default conversion. The broker repeats the header on text messages.
 var markText = frame.Header{Name: "transformation", Value: "jms-byte"}
 
-// hasBody distinguishes text and bytes, which may be empty, from a map, stream or object that the client cannot receive.
+// hasBody distinguishes text and bytes, which may be empty, from a body that the client has not received. ActiveMQ
+// omits maps, streams and objects over STOMP.
 func hasBody(d *client.Delivery) bool {
 	return d.Body != nil || d.Header("content-length") == "0" || d.Header(markText.Name) == markText.Value
 }

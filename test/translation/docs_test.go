@@ -82,12 +82,12 @@ func TestDocumented(t *testing.T) {
 	}
 }
 
-// bodyOf returns the body in a recording, without quotes.
+// bodyOf returns the body in a recording, without its enclosing quotes.
 func bodyOf(lines []string) string {
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, ": ")
 		if name == "body" || name == "payload" {
-			return strings.ReplaceAll(strings.Replace(value, "bytes \"", "\"", 1), `"`, "")
+			return strings.NewReplacer(`\"`, `"`, `"`, "").Replace(strings.Replace(value, "bytes \"", "\"", 1))
 		}
 	}
 	return "no message"

@@ -28,7 +28,7 @@ import (
 	"strings"
 )
 
-// ErrTopicRemoved is the cause of a refusal to create a topic that may have existed. MQTT 3 must not confirm such a message.
+// ErrTopicRemoved is the cause of a refusal to create a topic that may have existed.
 var ErrTopicRemoved = errors.New("usage.maxUnusedTopics or usage.maxDestinations may have removed the topic; 'quorate topic create' creates it permanently")
 
 // A Session is the stored state of one client id. The zero value is no session.

@@ -140,8 +140,12 @@ const (
 
 // HeaderDuplicate is a SEND header for duplicate detection that any client can use. The cluster
 // keeps the most recent IDs. A SEND that repeats such an ID for the same destination is confirmed
-// and dropped. Consumers receive the header like any other.
-const HeaderDuplicate = "duplicate-id"
+// and dropped. Consumers receive the ID as HeaderOriginalDuplicate, so that a message which is sent again
+// with its received headers is no duplicate.
+const (
+	HeaderDuplicate         = "duplicate-id"
+	HeaderOriginalDuplicate = "original-duplicate-id"
+)
 
 // If the UNSUBSCRIBE header HeaderDelete is true, the broker also deletes the queue. The queue must
 // be empty and have no other consumers, or the response is an ERROR frame. The header is meant for

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"cmp"
-	"errors"
 	"hash/crc32"
 	"strconv"
 	"strings"
@@ -41,13 +40,7 @@ func (c *connection) publish(p *wire.Publish) (err error) {
 		return c.refuseMessage(p, done, err)
 	}
 	if c.reserved(p.Topic) {
-		if c.version >= wire.V5 {
-			err = protocolErrorf(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic)
-		}
-		if err == nil || done == nil {
-			c.bc.CountRefused(c.message(p)) // dropped silently, as in ActiveMQ
-		}
-		return c.answerInOrder(done, err)
+		return c.refuseReserved(p, done)
 	}
 	err = c.send(p, done)
 	if err == nil || isFailover(err) {
@@ -65,15 +58,15 @@ func checkPublish(p *wire.Publish) error {
 }
 
 // refuseMessage sends an MQTT 5 client the reason why its message is refused. Earlier MQTT versions
-// have no negative acknowledgement, so refuseMessage returns the error, which ends the connection.
-// The exception is a forbidden message.
+// have no negative acknowledgement, so refuseMessage returns the error, which ends the connection [MQTT-3.3.5-2].
+// The exception is a forbidden message that mayDrop allows.
 func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error) error {
 	c.logRefusal(p.Topic, err)
 	if p.QoS == 2 {
 		delete(c.received, p.ID)
 	}
 	if c.version < wire.V5 {
-		if !forbidden(p.QoS, err) {
+		if broker.KindOf(err) != broker.KindSecurity || !mayDrop(p) {
 			return err
 		}
 		c.bc.CountRefused(c.message(p))
@@ -82,10 +75,19 @@ func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error)
 	return c.answerInOrder(done, err)
 }
 
-// forbidden reports whether MQTT 3 drops a refused message. MQTT allows an acknowledgement for a missing permission
-// [MQTT-3.3.5-2], and ActiveMQ sends one. ActiveMQ evicts no topic, so that cause must not lead to an acknowledgement.
-func forbidden(qos byte, err error) bool {
-	return broker.KindOf(err) == broker.KindSecurity && (qos == 0 || !errors.Is(err, session.ErrTopicRemoved))
+// refuseReserved is refuseMessage for a topic that only the server may use.
+func (c *connection) refuseReserved(p *wire.Publish, done func(error)) error {
+	if p.QoS == 0 || c.version < wire.V5 && mayDrop(p) {
+		c.bc.CountRefused(c.message(p))
+		return c.answerInOrder(done, nil)
+	}
+	return c.refuseMessage(p, done, protocolErrorf(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic))
+}
+
+// mayDrop reports whether a forbidden message is dropped without closing the connection. QoS 0 promises nothing.
+// A Mosquitto bridge reports its state with QoS 1 after each login, and could otherwise never stay connected.
+func mayDrop(p *wire.Publish) bool {
+	return p.QoS == 0 || strings.HasPrefix(p.Topic, "$SYS/broker/connection/") && strings.HasSuffix(p.Topic, "/state")
 }
 
 func (c *connection) logRefusal(topic string, err error) {
@@ -175,7 +177,7 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 		return nil
 	}
 	c.confirms.Store(true)
-	kind, id, topic := wire.TypePuback, p.ID, p.Topic
+	kind, id := wire.TypePuback, p.ID
 	if p.QoS == 2 {
 		kind = wire.TypePubrec
 	}
@@ -188,15 +190,8 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 		case err == nil:
 			c.push(item{ack: kind, id: id, answer: true})
 		case isFailover(err):
-		case c.version >= wire.V5 || forbidden(1, err): // see refuseMessage; a slave can learn of a revocation late
-			answer := item{ack: kind, id: id, answer: true}
-			if c.version >= wire.V5 {
-				answer.code = codeIn(kind, err)
-			} else {
-				c.logRefusal(topic, err)
-				c.bc.CountRefused(&message.Message{Destination: c.strategy.topic(topic)})
-			}
-			c.push(answer)
+		case c.version >= wire.V5:
+			c.push(item{ack: kind, id: id, answer: true, code: codeIn(kind, err)})
 		default:
 			c.fail(err)
 		}

@@ -421,13 +421,13 @@ func TestRetained(t *testing.T) {
 	})
 }
 
-// A PUBLISH that is confirmed and dropped appears in the broker's totals.
+// A PUBLISH that is dropped without an error appears in the broker's totals.
 func TestDroppedPublishIsCounted(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		n, address := serve(t, master.Config{}, Options{})
 		pub, _ := login(t, address, "pub")
-		pub.publish("$reserved", "1")
-		pub.publish("$reserved", "2")
+		pub.send(&wire.Publish{Topic: "$reserved"})
+		pub.publish("$SYS/broker/connection/hall/state", "1")
 		if got := n.Broker.Totals().Count(ledger.Refused); got != 2 {
 			t.Errorf("%d refused messages, want 2", got)
 		}
@@ -566,9 +566,9 @@ func TestSpellingsOfDollarTopics(t *testing.T) {
 			watcher := c.login(nil, "watcher")
 			watcher.subscribe(1, "$SYS/#", "device/#")
 			p := c.login(c.a, "device", func(p *wire.Connect) { p.Will = &wire.Publish{Topic: topic} })
-			p.publish(topic, "reserved")
 			p.publish("device/$state", "ready")
-			p.Close()
+			p.send(&wire.Publish{Topic: topic, QoS: 1, ID: 1})
+			p.wantEnd()
 			watcher.receive("device/$state", "ready")
 			watcher.quietFor(time.Minute)
 		})

@@ -543,7 +543,8 @@ var scenarios = map[string]scenario{
 	}},
 	"unauthorized-publish": {wire.V311, func(s *fixture) {
 		pub, _ := login(s.T, serveGuarded(s.T, Options{}).address, "pub", asUser("eve"))
-		pub.publish("sales/x", "x")
+		pub.send(&wire.Publish{Topic: "sales/x", QoS: 1, ID: 1})
+		pub.wantEnd()
 	}},
 	"transient-error": {wire.V311, func(s *fixture) {
 		s.subscriber("sub", 1, "t", persistent)

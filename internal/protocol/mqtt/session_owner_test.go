@@ -574,13 +574,11 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 		root.publish("in/t", "creates the topic")
 		root.publish("in/will", "creates the topic")
 		device, _ := login(t, g.address, "device", asUser("eve"), withWill(wire.Publish{Topic: "in/will", QoS: 1, Payload: []byte("gone")}))
-		device.publish("in/missing", "dropped, as in ActiveMQ")
 		for i := range 32 {
 			root.publish(fmt.Sprint("sales/", i), "displaces the topic")
 		}
-		device.publish("sales/x", "forbidden")
 		device.send(&wire.Publish{Topic: "in/t"})
-		device.publish("sales/x", "QoS 0 has not ended the connection")
+		device.ping() // QoS 0 has not ended the connection
 		for qos := byte(1); qos <= 2; qos++ {
 			p, _ := login(t, g.address, fmt.Sprint("device", qos), asUser("eve"))
 			root.publish("in/used", "creates the topic")

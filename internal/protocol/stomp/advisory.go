@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/payload"
+	"github.com/quorate/quorate/internal/codec/xstream"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -39,21 +40,21 @@ func (a advisory) cost() int {
 
 // object returns an element with the given fields, which alternate between names and values. It
 // omits empty strings and empty objects, as ActiveMQ omits null.
-func object(class string, fields ...any) element {
-	o := element{class: class}
+func object(class string, fields ...any) xstream.Element {
+	o := xstream.Element{Class: class}
 	for field := range slices.Chunk(fields, 2) {
-		e, ok := field[1].(element)
+		e, ok := field[1].(xstream.Element)
 		if !ok {
-			e = elementOf(field[1])
+			e = xstream.Of(field[1])
 		}
-		if e.name = field[0].(string); e.text != "" || len(e.children) > 0 {
-			o.children = append(o.children, e)
+		if e.Name = field[0].(string); e.Text != "" || len(e.Children) > 0 {
+			o.Children = append(o.Children, e)
 		}
 	}
 	return o
 }
 
-func (a advisory) command() (e element) {
+func (a advisory) command() (e xstream.Element) {
 	connection := object("", "value", a.Text("connectionId"))
 	d, _ := message.ParseDestination(a.Text("orignalDestination")) // zero if the event has no destination
 	flag := func(name string) bool { v, _ := a.Property(name); return v == true }
@@ -85,25 +86,25 @@ func (a advisory) command() (e element) {
 	default:
 		e = a.messageObject(d)
 	}
-	e.name = a.Class(a.about)
+	e.Name = a.Class(a.about)
 	return e
 }
 
 // messageObject describes the copy in d of the event's message. The content is the advisory's own
 // body, which is empty unless the policy includes it.
-func (a advisory) messageObject(d message.Destination) element {
+func (a advisory) messageObject(d message.Destination) xstream.Element {
 	m := cmp.Or(a.about, &message.Message{ID: a.Text("orignalMessageId"), Destination: d})
 	id, sequence, numbered := wire.ParseMessageID(m.JMSMessageID())
 	producer := object("", "connectionId", id.ConnectionID, "sessionId", id.SessionID, "value", id.Value)
 	messageID := object("", "producerId", producer, "producerSequenceId", sequence)
 	if !numbered {
-		producer, messageID = element{}, object("", "textView", m.JMSMessageID())
+		producer, messageID = xstream.Element{}, object("", "textView", m.JMSMessageID())
 	}
 	content := a.Body
 	if len(content) > 0 && a.Format == message.Text && a.Encoding == message.Canonical {
 		content = wire.AppendText(nil, content)
 	}
-	scalars := slices.DeleteFunc(slices.Clone(m.Properties), func(p message.Property) bool { _, ok := propertyText(p.Value); return !ok })
+	scalars := slices.DeleteFunc(slices.Clone(m.Properties), func(p message.Property) bool { _, ok := xstream.Scalar(p.Value); return !ok })
 	marshalled, err := payload.EncodeMap(scalars)
 	if err != nil || len(scalars) == 0 {
 		marshalled = nil
@@ -112,7 +113,7 @@ func (a advisory) messageObject(d message.Destination) element {
 		"producerId", producer, "destination", destinationObject(m.Destination), "expiration", m.Expiration, "timestamp", m.Timestamp, "brokerInTime", m.ReceivedAt(),
 		"correlationId", m.CorrelationID, "replyTo", destinationObject(m.ReplyTo), "persistent", m.Persistent, "type", m.Type, "priority", int32(m.Priority),
 		"groupID", m.GroupID, "groupSequence", m.GroupSeq, "userID", m.UserID, "content", bytesObject(content), "marshalledProperties", bytesObject(marshalled),
-		"properties", elementOf(mapEntries(scalars)))
+		"properties", xstream.Of(mapEntries(scalars)))
 }
 
 func mapEntries(all []message.Property) []wire.Property {
@@ -123,22 +124,22 @@ func mapEntries(all []message.Property) []wire.Property {
 	return entries
 }
 
-func bytesObject(b []byte) element {
+func bytesObject(b []byte) xstream.Element {
 	if len(b) == 0 {
-		return element{}
+		return xstream.Element{}
 	}
-	data := elementOf(b)
-	data.array = true
+	data := xstream.Of(b)
+	data.Array = true
 	return object("", "data", data, "offset", int32(0), "length", int32(len(b)))
 }
 
-func idObject(class, id string) element {
+func idObject(class, id string) xstream.Element {
 	connection, session, value := payload.SplitID(id)
 	return object(class, "connectionId", connection, "sessionId", session, "value", value)
 }
 
 var destinationClasses = strings.NewReplacer("temp-", "Temp", "queue", "Queue", "topic", "Topic")
 
-func destinationObject(d message.Destination) element {
+func destinationObject(d message.Destination) xstream.Element {
 	return object("ActiveMQ"+destinationClasses.Replace(d.Kind.String()), "string", d.Name)
 }

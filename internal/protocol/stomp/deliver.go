@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/codec/payload"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/codec/xstream"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // Deliver queues a message for the writer, and records the delivery if the client must acknowledge
@@ -49,10 +49,9 @@ func (s *session) echoedID(id string) string {
 	return strings.TrimSpace(strings.ReplaceAll(strings.ReplaceAll(id, "\r", " "), "\x00", " "))
 }
 
-// deliveredBody returns the body of a MESSAGE frame: text as UTF-8, and bytes unchanged. A body in
-// another protocol's encoding that cannot be converted is omitted, as in ActiveMQ.
+// deliveredBody returns the body of a MESSAGE frame: text as UTF-8, and any other body unchanged.
 func deliveredBody(d *broker.Delivery) []byte {
-	if d.End || d.Message.Encoding != message.Canonical {
+	if d.End {
 		return nil
 	}
 	return d.Message.Body
@@ -76,7 +75,7 @@ func (s *session) appendMessage(b []byte, sub *subscription, d *broker.Delivery)
 		b = s.appendAckID(b, sub, d)
 	}
 	body := deliveredBody(d)
-	if m.Format == message.Bytes || needsLength(body) {
+	if isBytes(m) || needsLength(body) {
 		b = v.AppendInt(b, "content-length", int64(len(body)))
 	}
 	b = strconv.AppendInt(append(b, "expires:"...), m.Expiration, 10)
@@ -125,7 +124,10 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 		if !becomesHeader(m, p) {
 			continue
 		}
-		if text, ok := propertyText(p.Value); ok {
+		if p.Name == frame.HeaderDuplicate {
+			p.Name = frame.HeaderOriginalDuplicate
+		}
+		if text, ok := xstream.Scalar(p.Value); ok {
 			b = v.AppendHeader(b, p.Name, text)
 		}
 	}
@@ -145,17 +147,22 @@ func becomesHeader(m *message.Message, p message.Property) bool {
 		return m.ReplyTo.IsZero()
 	case "transformation":
 		return p.Value != "jms-byte" || !omitsBody(m)
-	case frame.HeaderDuplicate: // a client that sends a dead letter back with its headers would lose it
-		_, dead := m.Property("dlqDeliveryFailureCause")
-		return !dead
+	case frame.HeaderOriginalDuplicate:
+		_, replaced := m.Property(frame.HeaderDuplicate)
+		return !replaced
 	}
 	return p.Name != "" && name != message.BrokerPath && !isStandardHeader(name)
 }
 
-// omitsBody reports whether m has content that is not in the body of its frame.
+// isBytes reports whether m is delivered as a bytes message. That includes a serialized object.
+func isBytes(m *message.Message) bool {
+	return m.Format == message.Bytes || m.Encoding != message.Canonical && len(m.Body) > 0
+}
+
+// omitsBody reports whether m is a blob message, whose content is not in the body of its frame.
 func omitsBody(m *message.Message) bool {
 	_, blob := m.Property(payload.PropBlobURL)
-	return blob && m.Format == message.Plain || m.Encoding != message.Canonical && len(m.Body) > 0
+	return blob && m.Format == message.Plain
 }
 
 // appendBrowserEnd appends the headers of the frame that marks the end of a queue browse.
@@ -163,30 +170,4 @@ func (s *session) appendBrowserEnd(b []byte, sub *subscription) []byte {
 	b = s.appendDestination(b, "destination", sub.destination)
 	b = s.version.AppendHeader(b, "message-id", s.id+":-1:0:"+strconv.FormatUint(sub.number, 10))
 	return append(b, "browser:end\n"...)
-}
-
-// propertyText formats a property value like Java's toString. It reports false for values that do
-// not fit a header, such as maps and lists.
-func propertyText(v any) (string, bool) {
-	switch v := v.(type) {
-	case string:
-		return v, true
-	case bool:
-		return strconv.FormatBool(v), true
-	case int8:
-		return strconv.FormatInt(int64(v), 10), true
-	case int16:
-		return strconv.FormatInt(int64(v), 10), true
-	case int32:
-		return strconv.FormatInt(int64(v), 10), true
-	case int64:
-		return strconv.FormatInt(v, 10), true
-	case message.Char:
-		return string(rune(v)), true
-	case float32:
-		return selector.FormatFloat(float64(v), 32), true
-	case float64:
-		return selector.FormatFloat(v, 64), true
-	}
-	return "", false
 }

@@ -23,7 +23,9 @@ func TestHeadersFromOtherProtocols(t *testing.T) {
 		"name with a colon":    {text.With("content-length:", "1"), "content-length", ""},
 		"no body":              {&message.Message{}, "transformation", "jms-byte"},
 		"blob":                 {&message.Message{Wire: &message.Wire{Blob: true, BlobURL: "file:/a"}}, "transformation", ""},
-		"omitted body":         {mapMessage(t).With("transformation", "jms-byte"), "transformation", ""},
+		"object":               {&message.Message{Format: message.Object, Encoding: message.OpenWire, Body: []byte("\xac\xed")}, "content-length", "2"},
+		"duplicate id":         {text.With("duplicate-id", "1"), "duplicate-id", ""},
+		"renamed duplicate id": {text.With("original-duplicate-id", "1").With("duplicate-id", "2"), "original-duplicate-id", "2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, d := &session{version: frame.V10}, &broker.Delivery{Message: payload.Portable(c.m)}

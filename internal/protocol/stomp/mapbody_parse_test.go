@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/codec/xstream"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -31,13 +32,13 @@ func FuzzParseMap(f *testing.F) {
 	f.Add([]byte(sentMap), true)
 	f.Add([]byte("<map><entry><string>a</string><byte-array>AA==</byte-array></entry></map>"), false)
 	f.Fuzz(func(t *testing.T, text []byte, isJSON bool) {
-		body, err := parseMap(text, isJSON)
+		body, err := xstream.ParseMap(text, isJSON)
 		if err != nil {
 			return
 		}
 		entries, err := wire.DecodeMap(body)
 		if err == nil {
-			_, err = parseMap(elementOf(entries).appendXML(nil, ""), false)
+			_, err = xstream.ParseMap(xstream.Of(entries).XML(), false)
 		}
 		if err != nil {
 			t.Errorf("the map of %q cannot be sent again: %v", text, err)
@@ -56,7 +57,7 @@ func TestMapThatWouldLoseContentIsNotConverted(t *testing.T) {
 		`<map><entry><string>a</string><byte-array>AQ==</byte-array></entry>` +
 			`<entry><string>b</string><byte-array reference="../../entry/byte-array"/></entry></map>`,
 	} {
-		if body, err := parseMap([]byte(text), text[0] == '{'); err == nil {
+		if body, err := xstream.ParseMap([]byte(text), text[0] == '{'); err == nil {
 			t.Errorf("%s became %q", text, body)
 		}
 	}

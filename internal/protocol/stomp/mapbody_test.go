@@ -37,11 +37,12 @@ func TestMapTransformations(t *testing.T) {
 		{mapMessage(t), "jms-map-xml", "jms-map-xml", "<map/>"},
 		{mapMessage(t), "jms-json", "jms-map-json", `{"map":""}`},
 		{mapMessage(t, one), "jms-map-json", "jms-map-json", `{"map":{"entry":{"string":"one","int":1}}}`},
+		{mapMessage(t, one), "", "jms-map-json", `{"map":{"entry":{"string":"one","int":1}}}`},
 		{several, "jms-map-json", "jms-map-json", `{"map":{"entry":[{"string":"n","null":""},{"string":["s","007"]},` +
 			`{"string":"L","list":{"int":[1,2],"string":"a"}},{"string":"z","byte-array":"AQI="},{"string":"d","double":"NaN"}]}}`},
 		{statistics, "", "jms-map-xml", "<map>\n  <entry>\n    <string>a&lt;</string>\n    <double>2.0</double>\n  </entry>\n</map>"},
 	} {
-		got := transformMap(c.m, c.asked)
+		got := structureAsText(c.m, c.asked)
 		if header, _ := got.Property("transformation"); string(got.Body) != c.wants || header != c.header {
 			t.Errorf("transformation %q: got %v\n%s\nwant %s\n%s", c.asked, header, got.Body, c.header, c.wants)
 		}
@@ -49,19 +50,16 @@ func TestMapTransformations(t *testing.T) {
 			t.Error("the shared message was changed")
 		}
 	}
-	if m := mapMessage(t, one); transformMap(m, "") != m {
-		t.Error("a map was converted without a transformation header")
-	}
 }
 
 func FuzzTransformMap(f *testing.F) {
 	f.Add(mapMessage(f, wire.Property{Name: "a\x01", Value: []any{"\xff<", 1.5, wire.Char(0xD800)}}).Body)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		m := &message.Message{Format: message.Map, Encoding: message.OpenWire, Body: body}
-		if got := transformMap(m, "jms-json"); got.Format == message.Text && !json.Valid(got.Body) {
+		if got := structureAsText(m, "jms-json"); got.Format == message.Text && !json.Valid(got.Body) {
 			t.Errorf("invalid JSON: %s", got.Body)
 		}
-		if got := transformMap(m, "jms-xml"); got.Format == message.Text {
+		if got := structureAsText(m, "jms-xml"); got.Format == message.Text {
 			if err := xml.Unmarshal(got.Body, new(struct{})); err != nil {
 				t.Errorf("invalid XML: %v: %s", err, got.Body)
 			}
@@ -73,5 +71,16 @@ func TestMapWithTooManyValuesArrivesAsBytes(t *testing.T) {
 	m := mapMessage(t, make([]wire.Property, wire.Default().Objects+1)...)
 	if got := deliveredBody(&broker.Delivery{Message: jsonForm.Apply(m)}); !bytes.Equal(got, m.Body) {
 		t.Errorf("got %d of %d bytes", len(got), len(m.Body))
+	}
+}
+
+func TestStreamKeepsTheOrderOfItsValues(t *testing.T) {
+	body, err := wire.AppendStream(nil, []any{int32(1), "a", int32(2)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := plainForm.Apply(&message.Message{Format: message.Stream, Encoding: message.OpenWire, Body: body})
+	if want := `{"stream":{"item":[{"int":1},{"string":"a"},{"int":2}]}}`; string(got.Body) != want {
+		t.Errorf("got %s, want %s", got.Body, want)
 	}
 }

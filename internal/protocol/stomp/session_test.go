@@ -273,7 +273,7 @@ func TestSentTwiceUnderOneID(t *testing.T) {
 		got := map[string]string{}
 		for range 3 {
 			f := c.want(frame.Message)
-			got[string(f.Body)] = f.Value("duplicate-id")
+			got[string(f.Body)] = f.Value("original-duplicate-id")
 		}
 		if want := map[string]string{"0": "id", "2": "id", "3": "another"}; !maps.Equal(got, want) {
 			t.Errorf("%v, want %v", got, want)

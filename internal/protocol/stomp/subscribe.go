@@ -104,7 +104,10 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	if !hasID && s.version >= frame.V11 {
 		return nil, spec, protocolErrorf(missingHeader, "A SUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
 	}
-	sub := &subscription{id: id, hasID: hasID, key: strings.TrimSpace(id), mode: parseAckMode(f), destination: d, transformation: f.Value("transformation")}
+	sub := &subscription{id: id, hasID: hasID, key: strings.TrimSpace(id), destination: d, transformation: f.Value("transformation")}
+	if sub.mode, err = parseAckMode(f); err != nil {
+		return nil, spec, err
+	}
 	if !hasID {
 		sub.key = name
 	}
@@ -180,15 +183,19 @@ func (s *session) checkSubscription(sub *subscription, spec *broker.Spec) error 
 	return nil
 }
 
-// parseAckMode parses the ack header. An unknown value means auto, as in ActiveMQ.
-func parseAckMode(f *frame.Frame) ackMode {
-	switch strings.TrimSpace(f.Value("ack")) {
-	case "client":
-		return ackClient
-	case "client-individual":
-		return ackIndividual
+// parseAckMode parses the ack header. ActiveMQ takes an unknown value for auto, which consumes the messages of a client
+// that means to acknowledge them.
+func parseAckMode(f *frame.Frame) (ackMode, error) {
+	switch mode := strings.TrimSpace(f.Value("ack")); {
+	case mode == "", strings.EqualFold(mode, "auto"):
+		return ackAuto, nil
+	case mode == "client":
+		return ackClient, nil
+	case mode == "client-individual":
+		return ackIndividual, nil
+	default:
+		return 0, protocolErrorf(badHeader, "The header \"ack\" must be auto, client or client-individual, but was %.40q.", mode)
 	}
-	return ackAuto
 }
 
 // subscribeOptions reads an option from the header activemq.NAME or from

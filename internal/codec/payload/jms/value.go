@@ -3,6 +3,7 @@ package jms
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"uuid"
 
@@ -28,8 +29,8 @@ func Text(v any) string {
 const maxDepth = 16
 
 // Property converts an AMQP property or annotation value to a JMS value. An unsigned integer becomes
-// the signed type of the same width, or the next wider type if the value does not fit. A uint64 always
-// becomes an int64. A timestamp becomes milliseconds since 1970, and a UUID becomes a string. Property
+// the signed type of the same width, or the next wider type if the value does not fit. A timestamp becomes
+// milliseconds since 1970. A UUID, a decimal and a uint64 that exceeds an int64 become strings. Property
 // returns false if JMS has no suitable type.
 func Property(v any) (any, bool) {
 	switch v := v.(type) {
@@ -49,6 +50,9 @@ func Property(v any) (any, bool) {
 		}
 		return int32(v), true
 	case uint64:
+		if v > math.MaxInt64 {
+			return strconv.FormatUint(v, 10), true
+		}
 		return int64(v), true
 	case wire.Symbol:
 		return string(v), true
@@ -57,9 +61,11 @@ func Property(v any) (any, bool) {
 	case wire.UUID:
 		return uuid.UUID(v).String(), true
 	case wire.Decimal32:
-		return float32(0), true // as in ActiveMQ, which cannot convert decimals
-	case wire.Decimal64, wire.Decimal128:
-		return float64(0), true
+		return decimalText(v[:]), true
+	case wire.Decimal64:
+		return decimalText(v[:]), true
+	case wire.Decimal128:
+		return decimalText(v[:]), true
 	case []byte:
 		return quoted(v), true
 	}
