@@ -75,24 +75,11 @@ func TestClientsReconnect(t *testing.T) {
 	if len(names) == 0 {
 		t.Skip("make test-reconnect runs this")
 	}
-	var chosen []library
-	commands, dir := map[string][]string{}, t.TempDir()
-	for _, l := range libraries {
-		if names[0] != "all" && !slices.Contains(names, l.name) {
-			continue
-		}
-		t.Run("build "+l.name, func(t *testing.T) {
-			commands[l.name] = streamPrograms[l.program](t, dir)
-			chosen = append(chosen, l)
-		})
-	}
-	if len(chosen) == 0 {
-		t.Fatalf("none of %q is an installed library: see clients/README.md", names)
-	}
+	chosen, commands := buildLibraries(t, names)
 	for _, mode := range []string{"master", "all"} {
 		t.Run("clients="+mode, func(t *testing.T) {
 			ctx := timeout(t, 15*time.Minute)
-			m := startMatrix(ctx, t, mode == "all")
+			m := startMatrix(ctx, t, mode == "all", nil)
 			for _, l := range chosen {
 				m.connect(ctx, l, commands[l.name])
 			}
@@ -105,6 +92,25 @@ func TestClientsReconnect(t *testing.T) {
 	}
 }
 
+// buildLibraries returns the installed libraries among names, which may be "all", and their command lines.
+func buildLibraries(t *testing.T, names []string) ([]library, map[string][]string) {
+	var chosen []library
+	commands, dir := map[string][]string{}, t.TempDir()
+	for _, l := range libraries {
+		if !slices.Contains(names, "all") && !slices.Contains(names, l.name) {
+			continue
+		}
+		t.Run("build "+l.name, func(t *testing.T) {
+			commands[l.name] = streamPrograms[l.program](t, dir)
+			chosen = append(chosen, l)
+		})
+	}
+	if len(chosen) == 0 {
+		t.Fatalf("none of %q is an installed library: see clients/README.md", names)
+	}
+	return chosen, commands
+}
+
 // A matrix is a cluster with the streams of several libraries.
 type matrix struct {
 	*proc.Cluster
@@ -115,14 +121,16 @@ type matrix struct {
 	delays     map[string]time.Duration // by stream
 }
 
-func startMatrix(ctx context.Context, t *testing.T, allClients bool) *matrix {
-	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, AMQP: true, MQTT: true, AllClients: allClients,
+// startMatrix starts a cluster on the given hosts, or without them on the loopback address.
+func startMatrix(ctx context.Context, t *testing.T, allClients bool, hosts []proc.Host) *matrix {
+	c := proc.New(t, proc.Setup{Nodes: 3, Hosts: hosts, OpenWire: true, AMQP: true, MQTT: true, AllClients: allClients,
 		Elements: `<transportConnectors><transportConnector name="ws" uri="ws://${WEBSOCKET}"/></transportConnectors>`})
 	m := &matrix{Cluster: c, t: t, allClients: allClients, streams: newStreamSet(t), delays: map[string]time.Duration{},
 		addresses: map[string][]string{"tcp": c.OpenWire(), "amqp": c.AMQP(), "mqtt": c.MQTT(), "stomp": c.Addrs()}}
 	m.streams.reconnects = true
 	for _, n := range c.Nodes {
-		address := fmt.Sprint("127.0.0.1:", m.freePort())
+		host, _, _ := strings.Cut(n.Link, ":")
+		address := fmt.Sprint(host, ":", m.freePort())
 		n.Env, m.addresses["ws"] = append(n.Env, "WEBSOCKET="+address), append(m.addresses["ws"], address)
 	}
 	c.Start()

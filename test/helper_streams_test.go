@@ -22,6 +22,7 @@ type streamSet struct {
 	mu     sync.Mutex
 	byName map[string]*stream
 	broken bool
+	lost   int // connections that the programs have lost since the last call of takeReconnects
 }
 
 type stream struct {
@@ -63,6 +64,7 @@ func (ss *streamSet) record(name, event, value string) {
 	s := ss.byName[name]
 	n, err := strconv.Atoi(value)
 	if ss.reconnects && event == "lost" {
+		ss.lost++
 		return
 	}
 	if s == nil || err != nil || event == "failed" || event == "lost" {
@@ -147,6 +149,15 @@ func (ss *streamSet) takeGaps() map[string]time.Duration {
 		gaps[name], s.gap = s.gap, 0
 	}
 	return gaps
+}
+
+// takeReconnects returns the number of lost connections since the last call.
+func (ss *streamSet) takeReconnects() int {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	n := ss.lost
+	ss.lost = 0
+	return n
 }
 
 // finish stops the producers and waits for the remaining messages. It returns the number of

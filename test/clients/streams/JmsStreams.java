@@ -30,13 +30,15 @@ public record JmsStreams(String name, boolean spring, boolean topic) implements 
         if (spring) {
             // example: ActiveMQ's Java client and Spring
             // urls is "tcp://node1:61616,tcp://node2:61616,tcp://node3:61616"
-            var factory = new ActiveMQConnectionFactory("failover:(" + urls + ")?maxReconnectDelay=1000");
+            var factory = new ActiveMQConnectionFactory("failover:(" + urls + ")?maxReconnectDelay=1000"
+                + "&nested.connectionTimeout=2000&nested.wireFormat.maxInactivityDurationInitalDelay=2000");
             // end of example
             return factory;
         }
         // example: Qpid JMS
         // urls is "amqp://node1:5672,amqp://node2:5672,amqp://node3:5672"
-        var factory = new JmsConnectionFactory("failover:(" + urls + ")?failover.maxReconnectDelay=1000");
+        var factory = new JmsConnectionFactory("failover:(" + urls + ")?failover.maxReconnectDelay=1000&jms.connectTimeout=2000"
+            + "&failover.nested.amqp.idleTimeout=4000&failover.nested.transport.connectTimeout=2000");
         // end of example
         return factory;
     }

@@ -27,7 +27,7 @@ async function openRhea(name, kind) {
     const connection = rhea.create_container({ id: clientId }).connect({
       username: 'anonymous', // enables SASL
       connection_details: () => nodes[attempt++ % nodes.length],
-      initial_reconnect_delay: 100, max_reconnect_delay: 300, idle_time_out: 30000,
+      initial_reconnect_delay: 100, max_reconnect_delay: 300, idle_time_out: 2000,
     });
     // end of example
     connection.on('disconnected', () => console.log(name, 'lost', 'disconnected'));
@@ -52,7 +52,9 @@ async function openMqtt(name, kind, protocol) {
   /** @type {(nodes: Nodes, clientId: string) => Promise<import('mqtt').MqttClient>} */
   const connect = (nodes, clientId) => {
     // example: MQTT.js
-    const client = mqtt.connect({ protocol, servers: nodes, clientId, clean: false, reconnectPeriod: 300 });
+    const client = mqtt.connect({
+      protocol, servers: nodes, clientId, clean: false, reconnectPeriod: 300, keepalive: 3, connectTimeout: 2000,
+    });
     // end of example
     client.on('error', (error) => console.log(name, 'lost', error.message));
     client.on('close', () => console.log(name, 'lost', 'disconnected'));
@@ -78,6 +80,7 @@ async function openStomp(name, kind) {
     const client = new Client({
       webSocketFactory: () => new WebSocket(urls[attempt++ % urls.length], 'v12.stomp'),
       connectHeaders: { 'client-id': clientId }, reconnectDelay: 300,
+      heartbeatIncoming: 2000, connectionTimeout: 2000, discardWebsocketOnCommFailure: true,
     });
     client.activate(); // subscribe and resend in client.onConnect
     // end of example

@@ -59,7 +59,7 @@ class StompClient(stomp.ConnectionListener):
     def stay_connected(self, nodes: Nodes, client_id: str) -> None:
         # example: stomp.py
         while True:  # subscribe and resend in on_connected; set self.lost in on_disconnected
-            self.conn = stomp.Connection12(nodes, reconnect_attempts_max=-1, reconnect_sleep_max=1)
+            self.conn = stomp.Connection12(nodes, heartbeats=(10000, 2000), timeout=3, reconnect_attempts_max=-1, reconnect_sleep_max=1)
             self.conn.set_listener("", self)
             try:
                 self.conn.connect(headers={"client-id": client_id})
@@ -67,6 +67,7 @@ class StompClient(stomp.ConnectionListener):
                 pass  # on_disconnected follows
             self.lost.wait()
             self.lost.clear()
+            nodes = nodes[1:] + nodes[:1]  # a frozen node still accepts connections
         # end of example
 
     def attempt(self, call: Callable[[], None]) -> None:
@@ -138,15 +139,24 @@ def run_paho(name: str, kind: str, up: str = "", down: str = "") -> None:
         # example: Paho
         client = mqtt.Client(client_id, clean_session=False)
         addresses = itertools.cycle(nodes)
-        client.on_connect_fail = lambda *_: client.connect_async(*next(addresses))
+
+        def try_next_node(*_: object) -> None:
+            client.connect_async(*next(addresses), keepalive=3)
+
+        client.on_connect_fail = client.on_disconnect = try_next_node
         client.reconnect_delay_set(min_delay=0.1, max_delay=0.2)
-        client.connect_async(*next(addresses))
+        try_next_node()
         # end of example
+
+        def on_disconnect(_client: mqtt.Client, _data: object, code: int) -> None:
+            say(name, "lost", mqtt.error_string(code))
+            try_next_node()
+
         connected = threading.Event()
         client.on_connect = lambda *_: connected.set()
         client.on_subscribe = client.on_publish = lambda *_: answers.put(None)
         client.on_message = lambda _client, _data, m: receive(int(m.payload))
-        client.on_disconnect = lambda _client, _data, code: say(name, "lost", mqtt.error_string(code))
+        client.on_disconnect = on_disconnect
         client.loop_start()
         connected.wait()
         return client
@@ -177,7 +187,7 @@ class ProtonStream(MessagingHandler):
         # example: Qpid Proton
         container.container_id = client_id  # must differ for each connection
         urls = [f"amqp://{host}:{port}" for host, port in nodes]
-        connection = container.connect(urls=urls, reconnect=Backoff(max_delay=1), heartbeat=30)
+        connection = container.connect(urls=urls, reconnect=Backoff(max_delay=1), heartbeat=3)
         # end of example
         return connection
 
