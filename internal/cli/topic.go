@@ -34,18 +34,16 @@ func topicListCommand() *cobra.Command {
 }
 
 func topicDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete NAME", Short: "Delete a topic", Long: `Deletes a topic that has no subscriptions. Its retained message stays. To remove that
-message, publish an empty retained message to the topic.`, Args: cobra.ExactArgs(1)}
-	s := socketsOf(c)
+	c := &cobra.Command{Use: "delete NAME", Short: "Delete a topic", Long: `Deletes a topic that has no subscriptions. Its retained message goes to the bin.`, Args: cobra.ExactArgs(1)}
+	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := s.nameToChange(c.Context(), "topic", args[0])
 		if err != nil {
 			return err
 		}
-		if err := s.api(c.Context(), http.MethodDelete, []string{"topics", name}, nil, nil, nil); err != nil {
-			return err
-		}
-		return printResult(c, "deleted topic://%s", name)
+		return s.run(c, http.MethodDelete, []string{"topics", name}, nil, nil, nil, func() error {
+			return printResult(c, "deleted topic://%s", name)
+		})
 	}
 	return c
 }

@@ -115,9 +115,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 	err := c.mayAll(access.Delete, asked)
 	if err != nil {
 	} else if d.Kind == message.Topic {
-		if err = c.master.registry.checkNoSubscribers(op, d); err == nil {
-			err = c.master.registry.forgetTopic(op, d.Name)
-		}
+		_, err = c.master.bin.discardTopic(c.reviewed(false), op, d)
 	} else if box, none := c.master.registry.lookupQueue(op, d.Name); none == nil {
 		err = c.deleteQueue(op, box)
 	}
@@ -133,8 +131,7 @@ func (c *localConn) deleteQueue(op string, box *mailbox) error {
 	return c.master.bin.discardQueue(c.reviewed(own), op, exit{box: box, reason: ledger.Deleted, actor: c.label})
 }
 
-// checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic
-// without them has no stored state to delete.
+// checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions.
 func (reg *registry) checkNoSubscribers(op string, d message.Destination) error {
 	reg.mu.RLock()
 	t := reg.topics[d.Name]
@@ -193,21 +190,18 @@ func (b *mailbox) unregister(name string) {
 	ms.observe(Event{Kind: DestinationRemoved, Destination: b.dest})
 }
 
-// DeleteTopic deletes a topic that has no subscriptions.
-func (b *Broker) DeleteTopic(name string) error {
+// DeleteTopic deletes a topic that has no subscriptions. RestoreFromBin can restore its retained message; see Review.
+func (b *Broker) DeleteTopic(ctx context.Context, name string) error {
 	const op = "delete"
 	ms, d := b.current(), message.Destination{Kind: message.Topic, Name: name}
 	if ms == nil {
 		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	<-ms.registry.stored.restored
-	if _, t := ms.registry.find(d); t == nil {
+	existed, err := ms.bin.discardTopic(ctx, op, d)
+	if !existed {
 		return broker.Errorf(broker.KindInvalidDestination, op, "%s does not exist", d)
 	}
-	if err := ms.registry.checkNoSubscribers(op, d); err != nil {
-		return err
-	}
-	return ms.registry.forgetTopic(op, name)
+	return err
 }
 
 // DeleteDurable deletes a durable subscription with its pending messages. RestoreFromBin can restore

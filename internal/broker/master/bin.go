@@ -33,7 +33,7 @@ type recycleBin struct {
 // that were removed individually within one minute.
 type Discard struct {
 	ID          uint64
-	Destination message.Destination // a queue, or the topic of a subscription
+	Destination message.Destination // a queue, or the topic of a subscription or of a retained message
 	Durable     *store.Subscription // nil for a queue; read-only
 	How         store.How
 	User        string // the user who requested the operation; empty if unknown
@@ -146,6 +146,8 @@ func (rb *recycleBin) discardOf(q *store.QueueInfo, keep time.Duration) Discard 
 	}
 	if d.Durable = q.Subscription; d.Durable != nil {
 		d.Destination = message.Topics(d.Durable.Topic)
+	} else if topic, ok := binnedTopic(q); ok {
+		d.Destination = topic
 	}
 	return d
 }

@@ -37,6 +37,9 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 		c, err := ms.bin.restoreJobs(ctx, op, q)
 		return c, cmp.Or(err, ms.bin.checkRestored(op, q, c))
 	}
+	if _, ok := binnedTopic(q); ok {
+		return ms.bin.restoreRetained(ctx, op, q)
+	}
 	box, err := ms.bin.restoreTarget(ctx, op, q)
 	if err != nil {
 		return Change{}, err

@@ -81,7 +81,7 @@ func (reg *registry) load() {
 	for _, q := range ms.cfg.Store.Queues() {
 		switch q.Kind {
 		case store.KindQueue:
-			if q.Name == removedJobs { // left by a failover; see findForJobs
+			if _, retained := binnedTopic(&q); retained || q.Name == removedJobs { // left by a failover; see findForJobs
 				continue
 			}
 			b := reg.newMailbox(message.Destination{Kind: message.Queue, Name: q.Name}, q.ID, nil)

@@ -39,7 +39,7 @@ func TestTopicsSurviveWithPermissions(t *testing.T) {
 		root.send(persistent(topicNamed("t.used"), "x"), nil)
 		root.send(persistent(topicNamed("t.deleted"), "x"), nil)
 		check(map[string]bool{"t.created": true, "t.used": true, "t.deleted": true, "t.new": false})
-		if err := r.b.DeleteTopic("t.deleted"); err != nil {
+		if err := r.b.DeleteTopic(t.Context(), "t.deleted"); err != nil {
 			t.Fatal(err)
 		}
 		check(map[string]bool{"t.created": true, "t.used": true, "t.deleted": false, "t.new": false})

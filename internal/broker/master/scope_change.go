@@ -31,11 +31,11 @@ func (s *Scope) Delete(ctx context.Context, name string) error {
 	return s.b.Delete(ctx, name)
 }
 
-func (s *Scope) DeleteTopic(name string) error {
+func (s *Scope) DeleteTopic(ctx context.Context, name string) error {
 	if err := s.mayManage(message.Destination{Kind: message.Topic, Name: name}); err != nil {
 		return err
 	}
-	return s.b.DeleteTopic(name)
+	return s.b.DeleteTopic(ctx, name)
 }
 
 // CreateDurable needs the permissions of a subscriber. The subscription has no owner until a client opens it.

@@ -153,7 +153,7 @@ func TestNewDurableSubscriptionIsRetroactive(t *testing.T) {
 func TestDeletedTopicReleasesItsBuffer(t *testing.T) {
 	r := newRig(t, withRecovery(new(clock), func(p *policy.Policy) { p.Recovery = policy.RecoverLast }))
 	r.connect("").sends(topicNamed("t"), 1, 1)
-	r.must(r.b.DeleteTopic("t"))
+	r.must(r.b.DeleteTopic(t.Context(), "t"))
 	if n := r.b.current().usage.memory.Load(); n != 0 {
 		t.Fatalf("%d bytes are in use", n)
 	}

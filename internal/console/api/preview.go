@@ -22,6 +22,7 @@ var reviewed = map[string]bool{
 	"POST /queues/{name}/move":           true,
 	"POST /queues/{name}/retry":          true,
 	"DELETE /queues/{name}":              true,
+	"DELETE /topics/{name}":              true,
 	"DELETE /subscriptions":              true,
 	"DELETE /scheduled/{id}":             true,
 	"POST /queues/{name}/copy":           false,

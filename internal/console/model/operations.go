@@ -60,7 +60,7 @@ func (s *Session) Create(ctx context.Context, d message.Destination) error {
 func (s *Session) Delete(ctx context.Context, d message.Destination) error {
 	return s.onMaster(Admin, "delete", d.String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error {
 		if d.Kind.IsTopic() {
-			return b.DeleteTopic(d.Name)
+			return b.DeleteTopic(s.withUser(ctx), d.Name)
 		}
 		return b.Delete(s.withUser(ctx), d.Name)
 	})
