@@ -24,7 +24,7 @@
         zkPath       the ZooKeeper path of the cluster
         hostname     the address at which the other nodes reach THIS machine
         sync         quorum_disk is always used: a confirmed message is on the disks of a majority
-        Set the same secret on all nodes, in QUORATE_SECURITY_TOKEN, or as securityToken here.
+        A node that joins later needs "quorate cluster approve", unless all nodes have the same securityToken.
       -->
       <replicatedLevelDB
         directory="${activemq.data}/leveldb"

@@ -24,7 +24,7 @@ import (
 
 func clusterCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, or recover from lost nodes"}
-	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
+	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
 	return c
 }
 

@@ -7,12 +7,41 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/console"
 )
+
+func clusterApproveCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "approve KEY",
+		Short: "Allow a new node to join the cluster",
+		Long: `The members of a cluster know each other by their keys. A node with an unknown key gets no data
+and no vote until you run this command on a member. KEY is the fingerprint that
+'quorate cluster status' shows on the new node. Take it from there, because any host can ask
+the members to join.
+
+You need the command for a node on a new disk, for a spare node, and for each node that you add.
+You do not need it if the nodes have a securityToken or certificates, or if a node has only had
+its store directory moved away.`,
+		Args: cobra.ExactArgs(1),
+	}
+	s := socketsOf(c)
+	withdraw := c.Flags().Bool("withdraw", false, "withdraw the approval of a node that has not become a member")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		st, node, err := s.preferMaster(c.Context())
+		if err != nil {
+			return err
+		}
+		request := map[string]string{"do": "approve", "node": args[0]}
+		if *withdraw {
+			request["do"] = "disapprove"
+		}
+		return changeMembers(c, st, node, request)
+	}
+	return c
+}
 
 func clusterReplaceCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -22,7 +51,8 @@ func clusterReplaceCommand() *cobra.Command {
 Do this only if the node's store is permanently lost.
 
 A node that returns under the same name with an empty store does not need this command,
-because the master sends it a snapshot. Use the command in two other cases:
+because the master sends it a snapshot; see also 'quorate cluster approve'. Use the command
+in two other cases:
 
   - A machine with a different name replaces the node.
   - A two-node cluster has lost one disk, and has no master because it needs both nodes.
@@ -82,19 +112,12 @@ func membershipCommand(c *cobra.Command, prompt func(console.Status, []string) (
 	var yes bool
 	addYesFlag(c, &yes)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		clients, err := s.clients()
+		st, node, err := s.preferMaster(c.Context())
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(c.Context(), 30*time.Second)
-		defer cancel()
-		answers, responders, err := queryStatus(ctx, clients)
-		if len(answers) == 0 {
-			return err
-		}
-		to := max(slices.IndexFunc(answers, func(s console.Status) bool { return s.Role == console.Master }), 0)
 		if !yes {
-			q, err := prompt(answers[to], args)
+			q, err := prompt(st, args)
 			if err == nil {
 				err = q.ask(c.Context(), c.InOrStdin(), c.OutOrStdout())
 			}
@@ -102,16 +125,35 @@ func membershipCommand(c *cobra.Command, prompt func(console.Status, []string) (
 				return err
 			}
 		}
-		path, body := "/members", request(args)
-		if body["do"] == "replace" && answers[to].Role == console.Slave {
-			path += "?on=master"
-		}
-		var answer struct{ Done string }
-		if err := responders[to].Ask(c.Context(), http.MethodPost, path, body, &answer); err != nil {
-			return err
-		}
-		fmt.Fprintln(c.OutOrStdout(), answer.Done)
-		return nil
+		return changeMembers(c, st, node, request(args))
 	}
 	return c
+}
+
+// preferMaster returns the status and the client of one selected node, which is the master if possible.
+func (s *sockets) preferMaster(ctx context.Context) (console.Status, *console.Client, error) {
+	clients, err := s.clients()
+	if err != nil {
+		return console.Status{}, nil, err
+	}
+	answers, responders, err := queryStatus(ctx, clients)
+	if len(answers) == 0 {
+		return console.Status{}, nil, err
+	}
+	i := max(slices.IndexFunc(answers, func(s console.Status) bool { return s.Role == console.Master }), 0)
+	return answers[i], responders[i], nil
+}
+
+// changeMembers sends a membership request to a node with the status st, and prints the answer.
+func changeMembers(c *cobra.Command, st console.Status, node *console.Client, request map[string]string) error {
+	path := "/members"
+	if request["do"] != "init" && st.Role == console.Slave {
+		path += "?on=master"
+	}
+	var answer struct{ Done string }
+	if err := node.Ask(c.Context(), http.MethodPost, path, request, &answer); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.OutOrStdout(), answer.Done)
+	return nil
 }

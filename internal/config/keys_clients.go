@@ -13,7 +13,7 @@ var clientsKeys = []Key{
 	{Name: "store.clients", Flag: "clients", Env: "QUORATE_CLIENTS", XML: []string{pathReplicated + "@clients"},
 		Type: "master or all", Default: ClientsMaster, set: words(func(t *target) *string { return &t.cfg.Store.Clients }, ClientsMaster, ClientsAll),
 		Doc: "Nodes that accept clients. With `master`, only the master opens its client ports. With `all`, every node accepts clients and relays their requests to the master. " +
-			"A cluster of several nodes then requires `securityToken`. See [installation.md](../installation.md#clients-on-every-node). Quorate only."},
+			"See [installation.md](../installation.md#clients-on-every-node). Quorate only."},
 	{Name: "store.holdClients", Flag: "hold-clients", Env: "QUORATE_HOLD_CLIENTS", XML: []string{pathReplicated + "@holdClients"},
 		Type: "duration", Default: "5s", set: duration(func(t *target) *time.Duration { return &t.cfg.Store.HoldClients }, 100*time.Millisecond, time.Hour),
 		Doc: "How long a node with `clients=\"all\"` keeps its clients while it has no master. After this time, the node closes its connections and its client ports, so that the clients can use another node. Quorate only."},
@@ -21,13 +21,4 @@ var clientsKeys = []Key{
 		Type: "duration", Default: "3s", set: duration(func(t *target) *time.Duration { return &t.cfg.Store.DrainDelay }, 0, time.Hour),
 		Doc: "How long a node with `clients=\"all\"` keeps its client ports open after a drain or a stop has made `/readyz` fail. Set it to the time that your load balancer needs to notice the failure. " +
 			"A node without clients does not wait, and a stop waits for at most a fifth of `broker.stopTimeout`. Quorate only."},
-}
-
-// clients checks that the master can trust the nodes that accept clients for it.
-func (l *loader) clients() {
-	s := &l.target.cfg.Store
-	if s.Clients == ClientsAll && s.Replicas > 1 && s.SecurityToken == "" {
-		l.amend("store.clients", Refused, "a cluster that accepts clients on all nodes requires a securityToken, because the master trusts the other nodes to authenticate users: "+
-			"set the same securityToken (QUORATE_SECURITY_TOKEN) on all nodes")
-	}
 }

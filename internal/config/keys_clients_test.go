@@ -15,7 +15,7 @@ func TestClientsOnAllNodes(t *testing.T) {
 	for attributes, want := range map[string]string{
 		cluster + `clients="all" securityToken="s" holdClients="2s"`: "",
 		`replicas="1" peers="localhost:7001" clients="all"`:          "",
-		cluster + `clients="all"`:                                    `refused: replicatedLevelDB clients="all": a cluster that accepts clients on all nodes requires a securityToken`,
+		cluster + `clients="all"`:                                    "",
 		cluster + `clients="slaves"`:                                 `"slaves" is not one of master, all`,
 		cluster + `holdClients="0"`:                                  `refused: replicatedLevelDB holdClients="0"`,
 	} {

@@ -12,7 +12,7 @@ func (l *loader) checkReplicationTLS() {
 	s.TLS = s.TLS && s.Election != Alone
 	for _, key := range []string{"store.plainLinks", "store.certificateName"} {
 		if !s.TLS && l.precedence(key) > 0 && (s.PlainLinks || s.CertificateName != "") {
-			l.warn(key, `it has no effect, because replication does not use TLS: enable TLS with bind="ssl://…"`)
+			l.warn(key, `it has no effect, because replication uses no certificates: enable them with bind="ssl://…"`)
 		}
 	}
 }
@@ -20,7 +20,7 @@ func (l *loader) checkReplicationTLS() {
 // checkReplicationCertificate checks that other nodes would accept this node's certificate.
 func (l *loader) checkReplicationCertificate(context *sslcontext.Context) {
 	if l.target.ssl.TrustStore.Path == "" {
-		l.amend("store.bind", Refused, "TLS between nodes requires a trustStore with the node certificates or their CA: add it to the <sslContext>")
+		l.amend("store.bind", Refused, "certificates between nodes require a trustStore with the node certificates or their CA: add it to the <sslContext>")
 		return
 	}
 	host := l.target.cfg.Store.certificateHost()

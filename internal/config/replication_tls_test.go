@@ -39,11 +39,11 @@ func TestInvalidReplicationTLS(t *testing.T) {
 	const ssl = localPeers + `bind="ssl://localhost:7001" `
 	for _, c := range []struct{ attributes, context, want string }{
 		{ssl, `<sslContext trustStore="trust.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS requires a certificate, but none is configured: the nodes cannot connect to each other`},
-		{ssl, `<sslContext keyStore="broker.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS between nodes requires a trustStore`},
+		{ssl, `<sslContext keyStore="broker.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": certificates between nodes require a trustStore`},
 		{ssl + `certificateName="node"`, sslStore, `other nodes with the same trustStore will reject this node's certificate: the certificate of CN=broker is valid for localhost, 127.0.0.1, but not for node`},
 		{ssl, `<sslContext keyStore="old.pem" trustStore="trust.pem"/>`, `other nodes with the same trustStore will reject this node's certificate: the certificate of CN=old: x509: certificate has expired`},
 		{ssl + `certificateName="no de"`, sslStore, `refused: replicatedLevelDB certificateName="no de": "no de": a host name may contain only`},
-		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, because replication does not use TLS`},
+		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, because replication uses no certificates`},
 		{`peers="ssl://localhost:7001,ssl://localhost:7002" bind="localhost:7001"`, sslStore, `bind="ssl://…" to encrypt replication`},
 		{`zkAddress="ssl://localhost:7001"`, sslStore, `zkSecure="true" to encrypt ZooKeeper connections`},
 	} {

@@ -46,7 +46,6 @@ func (l *loader) resolve() error {
 	}
 	l.election()
 	l.address()
-	l.clients()
 	l.preferred()
 	l.checkReplicationTLS()
 	l.connectors()
@@ -142,10 +141,6 @@ func (l *loader) address() {
 	}
 	if s.Election == ZooKeeper && isLoopback(s.Hostname+":0") && slices.ContainsFunc(s.ZK.Addresses, func(a string) bool { return !isLoopback(a) }) {
 		l.warn("store.hostname", fmt.Sprintf("%s is a loopback address, so nodes on other machines cannot reach this node", s.Hostname))
-	}
-	if s.Election != Alone && s.SecurityToken == "" && s.Bind != "" && !isLoopback(s.Bind) {
-		l.report.add(Finding{What: "no securityToken", Warning: true,
-			Reason: fmt.Sprintf("any host that can reach %s can join the cluster: set the same securityToken on all nodes", s.Bind)})
 	}
 }
 

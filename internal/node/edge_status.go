@@ -17,7 +17,7 @@ const edgeReportInterval = 200 * time.Millisecond
 
 // edgeReport returns the state of this node's edge and the number of its client connections.
 func (n *Node) edgeReport() replica.Edge {
-	r := replica.Edge{Accepts: n.acceptsEdges()}
+	r := replica.Edge{Accepts: n.acceptsEdges() && !n.isOpen()}
 	n.mu.Lock()
 	connectors := n.mu.connectors
 	n.mu.Unlock()

@@ -67,12 +67,7 @@ func inheritedFiles() int {
 }
 
 // relayFiles returns the number of descriptors for the relay streams of the other nodes.
-func relayFiles(s *config.Store) int {
-	if s.SecurityToken == "" {
-		return 0
-	}
-	return s.Replicas - 1
-}
+func relayFiles(s *config.Store) int { return s.Replicas - 1 }
 
 // connectionLimit returns the connection limit that all connectors share.
 func (f fileBudget) connectionLimit() *transport.ConnLimit {

@@ -48,11 +48,7 @@ type management struct {
 // newManagement lets the node's model reach the other nodes, and returns the handler for their streams.
 func (n *Node) newManagement() replica.StreamHandler {
 	m := &management{n: n, handler: sync.OnceValue(func() http.Handler {
-		h := web.Forwarded(n.consoleConfig(n.model), n.socketServer().Handler())
-		if n.cfg.Store.SecurityToken == "" {
-			return tokenless(func() string { return n.replica.Status().Seat }, h)
-		}
-		return h
+		return n.restrictedWhileOpen(web.Forwarded(n.consoleConfig(n.model), n.socketServer().Handler()))
 	})}
 	n.management, n.model.Dial = m, m.dial
 	return m.serve
@@ -77,7 +73,7 @@ func (m *management) reserve() bool {
 	return true
 }
 
-// serve answers the request of a connected member. The member vouches for the caller; see also tokenless.
+// serve answers the request of a connected member. The member vouches for the caller.
 func (m *management) serve(member string, conn net.Conn) {
 	n := m.n
 	if !slices.ContainsFunc(members(n.replica.Status()), func(o console.Member) bool { return o.Up && o.Seat == member }) {

@@ -88,31 +88,26 @@ func TestManagementThroughSlaves(t *testing.T) {
 	}
 }
 
+// A cluster without a token forwards every request, because it has pinned its keys. Only an open one does not.
 func TestTokenlessForwarding(t *testing.T) {
 	t.Parallel()
 	all := runPeers(t, 2, World{}, nil)
 	master, slave := all[0], all[1]
-	for _, route := range []string{"GET /v1/configuration", "GET /v1/configuration/diff", "POST /v1/configuration/reload", "GET /v1/audit",
-		"GET /v1/explain", "GET /v1/backups", "PUT /v1/backups/latest", "GET /v1/bridges", "POST /v1/site/promote", "GET /jolokia/version"} {
+	h := tokenless(func() string { return "a" }, http.NotFoundHandler())
+	for _, route := range []string{"GET /v1/configuration", "GET /v1/audit", "GET /v1/backups", "GET /v1/bridges", "GET /jolokia/version"} {
 		method, path, _ := strings.Cut(route, " ")
-		if err := slave.admin.Ask(t.Context(), method, "/api"+path+"?on=master", nil, nil); err == nil || !strings.Contains(err.Error(), "with a securityToken") {
+		if err := slave.admin.Ask(t.Context(), method, "/api"+path+"?on=master", nil, nil); err != nil {
 			t.Errorf("%s: %v", route, err)
 		}
-	}
-	for path, showsPaths := range map[string]bool{"/cluster": true, "/overview": false, "/queues": false, "/trace": false} {
-		for _, n := range all {
-			var answer json.RawMessage
-			err := n.admin.Ask(t.Context(), "GET", "/api/v1"+path+"?on=master&id=x", nil, &answer)
-			if err != nil || strings.Contains(string(answer), master.sources.Flags["data"]) != (showsPaths && n == master) {
-				t.Errorf("%s on %s: %v %s", path, n.name, err, answer)
-			}
+		w := httptest.NewRecorder()
+		if h.ServeHTTP(w, httptest.NewRequest(method, "/api"+path, nil)); w.Code != http.StatusForbidden {
+			t.Errorf("%s in an open cluster: status %d", route, w.Code)
 		}
 	}
 	var document struct{ Paths map[string]map[string]any }
 	if err := slave.admin.Ask(t.Context(), "GET", "/api/v1/openapi.json", nil, &document); err != nil || len(document.Paths) == 0 {
 		t.Fatal("no routes:", err)
 	}
-	h := tokenless(func() string { return "a" }, http.NotFoundHandler())
 	for path, methods := range document.Paths {
 		path = strings.TrimPrefix(path, "/api/v1")
 		for method := range methods {
@@ -122,7 +117,7 @@ func TestTokenlessForwarding(t *testing.T) {
 			}
 		}
 	}
-	if st, err := slave.admin.Transfer(t.Context(), slave.name); err != nil || st.Node != master.name || st.Store.Directory != "" {
+	if st, err := slave.admin.Transfer(t.Context(), slave.name); err != nil || st.Node != master.name {
 		t.Errorf("transfer: %v %+v", err, st)
 	}
 }

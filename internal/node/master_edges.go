@@ -30,20 +30,15 @@ const (
 	brokerStartTimeout = 10 * time.Second
 )
 
-// acceptsEdges reports whether this node, as master, serves the edges of other nodes. An edge
-// vouches for its users, so only a node that has proved the securityToken may be one.
-func (n *Node) acceptsEdges() bool {
-	return n.cfg.Store.SecurityToken != "" && n.cfg.Store.Election != config.Alone
-}
+// acceptsEdges reports whether this node, as master, serves the edges of other nodes.
+func (n *Node) acceptsEdges() bool { return n.cfg.Store.Election != config.Alone }
 
 // streamHandlers returns the handlers for the streams that other nodes open.
 func (n *Node) streamHandlers() map[string]replica.StreamHandler {
 	handlers := map[string]replica.StreamHandler{streamVerify: n.serveVerify, streamRepair: replica.Serve(n.answerRepair), streamIntact: replica.Serve(n.confirmIntact)}
 	if n.cfg.Store.Election != config.Alone {
 		handlers[streamManage] = n.newManagement()
-	}
-	if n.acceptsEdges() {
-		handlers[streamRelay], handlers[streamDrain] = n.serveRelay, n.serveDrain
+		handlers[streamRelay], handlers[streamDrain] = n.unlessOpen(n.serveRelay), n.unlessOpen(n.serveDrain)
 		handlers[streamStaying] = replica.Serve(n.confirmStaying)
 	}
 	return handlers

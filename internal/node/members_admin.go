@@ -16,6 +16,7 @@ import (
 // Operators change the cluster membership through the management socket:
 //
 //	POST /members {"do": "replace", "node": "MEMBER"}  or {"do": "init"}
+//	POST /members {"do": "approve", "node": "KEY"}     or {"do": "disapprove", "node": "KEY"}
 
 // A memberRequest is the body of a request to /members. The response has the same form, with Done
 // or Error set.
@@ -38,8 +39,10 @@ func (n *Node) handleMembers(w http.ResponseWriter, r *http.Request) {
 			d.Done, err = n.replaceMember(r.Context(), d.Node)
 		case d.Do == "init":
 			d.Done, err = n.initCluster()
+		case d.Do == "approve" || d.Do == "disapprove":
+			d.Done, err = n.approveKey(r.Context(), d.Node, d.Do == "approve")
 		default:
-			err = fmt.Errorf("unknown operation %q: use replace or init", d.Do)
+			err = fmt.Errorf("unknown operation %q: use approve, disapprove, replace or init", d.Do)
 		}
 		user, source := console.Caller(r.Context())
 		n.Changed(console.Change{User: user, Source: source, Do: "cluster-" + d.Do, On: d.Node, Err: err})

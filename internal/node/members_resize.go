@@ -72,6 +72,9 @@ func (n *Node) whyAlone(st *replica.Status) string {
 		if st.Resizing != "" {
 			why += ": " + st.Resizing
 		}
+		if len(st.Applicants) > 0 {
+			why += ". New nodes are waiting for an approval of their keys: see quorate cluster status"
+		}
 		return why
 	}
 	var names []string
@@ -151,7 +154,6 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 			notes = append(notes, fmt.Sprintf("no replication connection to %s: %s", addr, st.NoLinks[addr]))
 		}
 	}
-	notes = append(notes, n.unencryptedPeerNotes(st)...)
 	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // in the excluded cases, it is this node's store that must be moved away
 		notes = append(notes, n.otherClusterNotes(st)...)
 	}

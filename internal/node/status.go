@@ -79,6 +79,7 @@ func (n *Node) Status() console.Status {
 		s.Notes = append(s.Notes, "this node is not eligible for election: "+st.Unfit)
 	}
 	s.Notes = append(s.Notes, n.memberNotes(&st)...)
+	n.addKeys(&s, &st)
 	s.Notes = append(s.Notes, n.expiryNotes()...)
 	s.Notes = append(s.Notes, n.exposedQueueNotes()...)
 	n.addIntegrity(&s, &st)

@@ -32,7 +32,8 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	case !s.Ready && st.Unfit != "" && st.Leader == 0:
 		s.Fault, s.Reason = true, "this node is not eligible for election: "+st.Unfit
 	case !s.Ready:
-		s.Fault = st.Refused != "" && !isSpare(st.Refused) || len(st.Strangers) > 0 || !st.Founded && n.needsRecovery(st)
+		refused := st.Unapproved || st.Refused != "" && !isSpare(st.Refused)
+		s.Fault = refused || len(st.Strangers) > 0 || !st.Founded && n.needsRecovery(st)
 	}
 	if len(n.cfg.Transports) == 0 {
 		s.Notes = append(s.Notes, "no client can connect to this node: the configuration has no transportConnector for a supported protocol")

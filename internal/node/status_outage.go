@@ -40,7 +40,7 @@ func (o *outage) observe(n *Node, st *replica.Status) {
 		o.began, o.timer = time.Now(), time.NewTimer(outageWarnDelay)
 	case !o.logged && time.Since(o.began) >= outageWarnDelay:
 		o.logged = true
-		if st.Failed != nil || st.Refused != "" { // the other nodes may have a master
+		if st.Failed != nil || st.Refused != "" || st.Unapproved { // the other nodes may have a master
 			n.log.Warn("This node cannot serve clients: " + n.whyNoMaster(st))
 		} else {
 			n.log.Warn("There is no master, so clients cannot connect: " + n.whyNoMaster(st))
@@ -69,6 +69,8 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 		return "this node has failed: " + st.Failed.Error()
 	case st.Damage != "":
 		return st.Damage
+	case st.Unapproved:
+		return whyUnapproved(st)
 	case st.Refused != "":
 		return "the master refuses to add this node to the cluster: " + st.Refused
 	case !st.Founded && n.needsRecovery(st):

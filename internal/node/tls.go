@@ -2,14 +2,12 @@ package node
 
 import (
 	"crypto/tls"
-	"fmt"
 
-	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
-// replicationTLS returns the TLS configuration for replication connections, or nil if they are not
-// encrypted.
+// replicationTLS returns the operator's certificates for replication connections, or nil if the nodes
+// use only their keys.
 func (n *Node) replicationTLS() *tls.Config {
 	if !n.cfg.Store.TLS {
 		return nil
@@ -34,17 +32,6 @@ func (n *Node) expiryNotes() (notes []string) {
 	for _, c := range n.certificates() {
 		for _, r := range c.Remarks(n.env.Now()) {
 			notes = append(notes, r.String())
-		}
-	}
-	return notes
-}
-
-// unencryptedPeerNotes returns status notes for replication connections that lack TLS although this
-// node is configured for it.
-func (n *Node) unencryptedPeerNotes(st *replica.Status) (notes []string) {
-	for _, p := range st.Peers {
-		if n.cfg.Store.TLS && p.Up && !p.Encrypted {
-			notes = append(notes, fmt.Sprintf("the replication connection to %s is not encrypted: see the log for the reason", p.Seat))
 		}
 	}
 	return notes

@@ -136,13 +136,14 @@ type cluster struct {
 	hosts   []*host
 	rng     *rand.Rand
 	seats   int
+	token   string
 	count   int
 	lost    *host // the host that most recently lost its disk
 	wipes   int
 }
 
 func newCluster(t *testing.T, seed uint64, hosts int) *cluster {
-	c := &cluster{t: t, net: memnet.New(seed), checker: newChecker(), rng: rand.New(rand.NewPCG(seed, 2)), seats: hosts}
+	c := &cluster{t: t, net: memnet.New(seed), checker: newChecker(), rng: rand.New(rand.NewPCG(seed, 2)), seats: hosts, token: "secret"}
 	for i := range hosts {
 		c.hosts = append(c.hosts, &host{c: c, name: fmt.Sprintf("h%d", i), mem: memdisk.New(), lines: &lines{}})
 	}
@@ -181,7 +182,7 @@ func (h *host) open() error {
 		level = slog.LevelDebug
 	}
 	cfg := Config{
-		Dir: "/node", FS: h.mem.WithFaults(errorfs.InjectorFunc(h.disk.inject)), Seat: h.name, Replicas: h.c.seats, Token: "secret",
+		Dir: "/node", FS: h.mem.WithFaults(errorfs.InjectorFunc(h.disk.inject)), Seat: h.name, Replicas: h.c.seats, Token: h.c.token,
 		Bind: h.name + ":1", Network: h.c.net.Host(h.name), Machine: m,
 		Logger: slog.New(slog.NewTextHandler(h.lines, &slog.HandlerOptions{Level: level})).With("host", h.name),
 	}
@@ -301,6 +302,10 @@ func (c *cluster) table(hosts ...*host) []byte {
 	}
 	for i := len(hosts); i < c.seats; i++ {
 		t.Seats = append(t.Seats, seat.Member{Name: fmt.Sprintf("vacant%d", i), ID: c.rng.Uint64(), Vacant: true})
+	}
+	t.Trust = &seat.Trust{Secret: [32]byte{4}, Openings: c.seats - len(hosts), OpenUntil: time.Now().Add(seat.OpenTime).Unix()}
+	for _, h := range hosts {
+		t.Trust.Pins = append(t.Trust.Pins, seat.Pin{Key: h.node.Key().Public(), Node: uint64(h.node.Status().ID)})
 	}
 	return t.Append(nil)
 }

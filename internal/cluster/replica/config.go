@@ -112,12 +112,12 @@ type Config struct {
 	Broker   string   // broker name, the same on all nodes; not compared if empty
 	Weight   int      // election preference when several nodes could become leader
 
-	Token     string // shared secret that authenticates replication connections
+	Token     string // shared secret that every peer must prove, and that approves its key
 	Bind      string // host:port for incoming replication connections
 	Advertise string // host or host:port that other nodes dial; empty means the bound address
 	Network   link.Network
 
-	TLS         *tls.Config // TLS for replication connections if not nil; see link.Config
+	TLS         *tls.Config // the operator's certificates for replication connections, or nil; see link.Config
 	TLSName     string
 	TLSOptional bool
 

@@ -308,6 +308,10 @@ func (l *loop) rewriteMeta(name string) {
 		write = func() error { return n.saveIdentity(n.self.get()) }
 	case name == filePeers:
 		write = n.savePeers
+	case name == fileKey:
+		write = n.saveKey
+	case name == fileTrust:
+		write = n.saveTrust
 	case name == fileTerms:
 		n.history.unsaved.Store(true)
 		return

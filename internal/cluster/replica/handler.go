@@ -32,8 +32,8 @@ func (n *Node) hello() link.Hello {
 	}
 }
 
-// Admit rejects nodes of other clusters, cloned directories and restored copies [S8], and nodes that have
-// reported an outdated format level.
+// Admit rejects nodes of other clusters, unknown keys, cloned directories and restored copies [S8], and
+// nodes that have reported an outdated format level.
 func (h *handler) Admit(p link.Hello) error {
 	n := (*Node)(h)
 	self := n.self.get()
@@ -49,7 +49,7 @@ func (h *handler) Admit(p link.Hello) error {
 		return fmt.Errorf("the node at %s has leftover data from another cluster, which may be the only copy: to add the node to this cluster, stop it, move its store directory away, and start it again", n.address)
 	case p.Cluster != none && self.Cluster != none && p.Cluster != self.Cluster:
 		n.noteForeign(p)
-		if !p.Empty {
+		if !p.Empty && (p.Proof.Kin || n.trusts(p.Proof)) {
 			n.Fence(p.Cluster)
 		}
 		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {
@@ -63,12 +63,18 @@ func (h *handler) Admit(p link.Hello) error {
 		}
 		return fmt.Errorf("peer at %s belongs to cluster %x, but this node belongs to cluster %x: their stores cannot be merged, so only one can be kept", p.Address, p.Cluster, self.Cluster)
 	}
+	if err := n.checkKey(p); err != nil {
+		return err
+	}
 	if err := n.incarnations.check(p); err != nil {
 		return err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	q := n.mu.peers[p.ID]
+	if unlinked := q == nil || !q.up; unlinked && self.Cluster == none && p.Cluster != none {
+		n.mu.refusals.members[p.ID] = refusal{peer: p, at: link.Now()}
+	}
 	if q == nil {
 		return nil
 	}
@@ -87,6 +93,7 @@ func (h *handler) Up(p link.Hello) {
 	n.mu.Lock()
 	q := n.peerLocked(p.ID)
 	q.hello, q.up, q.since = p, true, link.Now()
+	delete(n.mu.refusals.members, p.ID)
 	n.notifyLocked()
 	n.mu.Unlock()
 	n.sendConfig(p.ID)

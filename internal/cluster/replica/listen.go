@@ -30,6 +30,8 @@ func (n *Node) listenOn(bind string) (net.Addr, error) {
 	n.mesh = link.New(link.Config{
 		Self:    n.hello,
 		Token:   n.cfg.Token,
+		Key:     n.key,
+		Papers:  n.papers,
 		Network: n.cfg.Network,
 		Bind:    bind,
 		Handler: (*handler)(n),

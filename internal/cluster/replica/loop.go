@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -38,21 +39,22 @@ type loop struct {
 	commit        uint64
 	termCommitted bool // an entry was committed in this term as leader
 
-	electedAt     time.Duration     // link.Now() when this node became leader
-	confProposed  uint64            // lowest possible index of the last configuration change proposed in this term
-	confUnflushed int               // applied configuration changes whose commit is not durable yet
-	confChanged   bool              // the configuration has changed since the last tick
-	refused       map[uint64]string // by node, the last logged reason for not adding it
-	resizeReason  string            // last logged reason why the voter count differs from the configuration
-	hold          string            // the election driver's reason for not letting the cluster grow
-	held          bool              // the reason in hold is the only obstacle to growing the cluster
-	released      []string          // seats that an operator released in this term
-	chosen        bool              // an operator chose this node's store for a recovery
-	served        bool              // this node was chosen for a recovery and has served clients since
-	yielded       bool              // this node was chosen, but saw another recovered node serve; see yield
-	forced        bool              // an operator chose this node again after it had yielded
-	former        [16]byte          // the cluster that the recovered store came from
-	hadLeader     bool              // the node has had a leader since it started
+	electedAt     time.Duration           // link.Now() when this node became leader
+	confProposed  uint64                  // lowest possible index of the last configuration change proposed in this term
+	confUnflushed int                     // applied configuration changes whose commit is not durable yet
+	confChanged   bool                    // the configuration has changed since the last tick
+	refused       map[uint64]string       // by node, the last logged reason for not adding it
+	resizeReason  string                  // last logged reason why the voter count differs from the configuration
+	hold          string                  // the election driver's reason for not letting the cluster grow
+	held          bool                    // the reason in hold is the only obstacle to growing the cluster
+	released      []string                // seats that an operator released in this term
+	approvals     map[nodekey.Public]bool // see seat.View; from this term
+	chosen        bool                    // an operator chose this node's store for a recovery
+	served        bool                    // this node was chosen for a recovery and has served clients since
+	yielded       bool                    // this node was chosen, but saw another recovered node serve; see yield
+	forced        bool                    // an operator chose this node again after it had yielded
+	former        [16]byte                // the cluster that the recovered store came from
+	hadLeader     bool                    // the node has had a leader since it started
 
 	table           *seat.Table
 	conf            *pb.ConfState
@@ -96,6 +98,7 @@ func newLoop(n *Node, s startState) (*loop, error) {
 	if s.termLost { // by then, a leader that this node has helped to replace has stepped down
 		l.damage.deafUntil = link.Now() + 2*maxPause
 	}
+	l.approvals = make(map[nodekey.Public]bool)
 	l.slaves.init()
 	l.notifier.init()
 	l.checkpoints.init(n)
@@ -417,6 +420,7 @@ func (l *loop) observe() {
 func (l *loop) becomeLeader() {
 	l.leaderTerm = l.n.props.begin(l.term)
 	l.termCommitted, l.electedAt, l.confProposed, l.refused, l.resizeReason, l.released = false, link.Now(), 0, nil, "", nil
+	clear(l.approvals)
 	l.catchUp.begin()
 	l.reportDue = true
 	l.n.lease.lead(l.term, l.id, l.conf)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -32,7 +33,7 @@ func (l *loop) decide() {
 	l.serveAlone()
 	self := l.n.self.get()
 	view := seat.View{
-		Self:     seat.Peer{ID: self.ID, Seat: l.n.cfg.Seat, Address: l.n.address, Replicas: l.n.cfg.Replicas},
+		Self:     seat.Peer{ID: self.ID, Seat: l.n.cfg.Seat, Address: l.n.address, Key: l.n.key.Public(), Replicas: l.n.cfg.Replicas},
 		Peers:    l.seatPeers(),
 		Replicas: l.n.cfg.Replicas,
 		Names:    l.n.cfg.Names,
@@ -43,6 +44,11 @@ func (l *loop) decide() {
 		Gone:     l.downtime,
 		Surplus:  l.n.cfg.Limits.Surplus,
 		Changing: len(l.conf.GetVotersOutgoing()) > 0 || l.confProposed > l.commit,
+
+		Applicants: l.n.seatApplicants(),
+		Approvals:  l.pendingApprovals(),
+		Secret:     seat.NewSecret(),
+		Now:        time.Now(),
 	}
 	if view.Changing {
 		return
@@ -53,7 +59,7 @@ func (l *loop) decide() {
 	if a.Kind == seat.None || a.Kind == seat.Wait || a.Kind == seat.Refuse {
 		return
 	}
-	t, changes := applyAction(l.table, a)
+	t, changes := applyAction(l.table, a, l.n.key)
 	if err := t.Check(); err != nil {
 		l.n.log.Warn("Cannot change the cluster membership", "change", a.Kind.String(), "error", err)
 		return
@@ -101,8 +107,8 @@ func (l *loop) noteResize(a seat.Action) {
 }
 
 // applyAction returns the seat table after an action, and the matching changes to raft's
-// configuration.
-func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeSingle) {
+// configuration. key is the leader's.
+func applyAction(old *seat.Table, a seat.Action, key *nodekey.Key) (*seat.Table, []*pb.ConfChangeSingle) {
 	t := nextTable(old)
 	s := t.Named(a.Seat)
 	switch a.Kind {
@@ -122,6 +128,9 @@ func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeS
 	case seat.Rename:
 		t.Seats = a.Seats
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // already a voter, but the new table needs a log entry
+	case seat.Repin:
+		t.WithTrust(a.Trust, key)
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // as above
 	}
 	t.Seats, t.Replicas = a.Seats, len(a.Seats)
 	var changes []*pb.ConfChangeSingle
@@ -165,6 +174,7 @@ func (l *loop) seatPeers() []seat.Peer {
 			Seat:        q.hello.Seat,
 			Address:     q.hello.Address,
 			Incarnation: q.hello.Incarnation,
+			Key:         q.hello.Proof.Key,
 			Member:      q.report.Founded,
 			Empty:       q.hello.Empty,
 			Replicas:    q.hello.Replicas,

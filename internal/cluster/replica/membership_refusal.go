@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // refusalTTL is how long a master's refusal stays valid unless it is repeated, and how long a node
@@ -27,6 +28,13 @@ type Stranger struct {
 type refusals struct {
 	foreign map[ID]refusal // nodes of other clusters that this node dialed or was dialed by
 	own     refusal        // why the master does not add this node
+
+	applicants map[nodekey.Public]refusal // nodes whose keys are unknown
+	members    map[ID]refusal             // members of a cluster that this empty node has met without getting a link
+}
+
+func (r *refusals) init() {
+	r.foreign, r.applicants, r.members = make(map[ID]refusal), make(map[nodekey.Public]refusal), make(map[ID]refusal)
 }
 
 type refusal struct {
@@ -42,9 +50,6 @@ func (n *Node) noteForeign(p link.Hello) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	old := n.mu.refusals.foreign[p.ID]
-	if n.mu.refusals.foreign == nil {
-		n.mu.refusals.foreign = make(map[ID]refusal)
-	}
 	n.mu.refusals.foreign[p.ID] = refusal{peer: p, at: link.Now()}
 	if !old.current() {
 		n.notifyLocked()

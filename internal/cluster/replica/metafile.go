@@ -29,6 +29,8 @@ const (
 	fileWatermark = "WATERMARK" // what the log must contain; see watermark.go
 	fileTerms     = "TERMS"     // see history.go
 	fileDiverged  = "DIVERGED"  // the last entry that the store shares with the cluster; see divergence.go
+	fileKey       = "KEY"       // the node's private key; see key.go
+	fileTrust     = "TRUST"     // the table by which the node admits peers; see admission.go
 
 	fileIdentity = "IDENTITY" // has a format of its own; see package seat
 
@@ -42,7 +44,7 @@ var (
 	errDamaged = errors.New("file is damaged")
 	errNewer   = errors.New("file was written by a newer version")
 	metaMagic  = map[string]string{fileBootstrap: "QFND", fileInstall: "QINS", filePeers: "QPRS", filePort: "QPRT", fileRecovery: "QRSC", fileLoss: "QLSS", fileSucceeded: "QSUC",
-		fileWatermark: "QWMK", fileTerms: "QTRM", fileDiverged: "QDIV"}
+		fileWatermark: "QWMK", fileTerms: "QTRM", fileDiverged: "QDIV", fileKey: "QKEY", fileTrust: "QTRU"}
 )
 
 func metaFiles() []string { return slices.Sorted(maps.Keys(metaMagic)) }

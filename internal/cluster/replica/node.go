@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -34,6 +35,8 @@ type Node struct {
 	mesh    *link.Mesh
 	address string
 	lock    io.Closer
+	seed    nodekey.Seed
+	key     *nodekey.Key
 
 	self         self
 	mark         watermarkFile
@@ -48,9 +51,10 @@ type Node struct {
 	fingerprints fingerprintCache
 	record       []byte // the bootstrap record read at open
 
-	disk        atomic.Pointer[Disk]   // see SetDisk
-	serving     atomic.Pointer[string] // see SetServing
-	edge        atomic.Pointer[Edge]   // see SetEdge
+	trusted     atomic.Pointer[seat.Table] // the latest table with a Trust; nil if there is none
+	disk        atomic.Pointer[Disk]       // see SetDisk
+	serving     atomic.Pointer[string]     // see SetServing
+	edge        atomic.Pointer[Edge]       // see SetEdge
 	unrepaired  atomic.Bool
 	retainAbove atomic.Uint64 // see KeepLog
 
@@ -112,6 +116,7 @@ func Open(cfg Config) (*Node, error) {
 	n.mu.changed = make(chan struct{})
 	n.mu.peers = make(map[ID]*peer)
 	n.mu.bootstrapAcks = make(map[ID]chan struct{})
+	n.mu.refusals.init()
 	n.mu.incoming.staged = true // an earlier run may have left files
 	n.inbox.init()
 	n.mark.init(n)
@@ -143,6 +148,9 @@ func (n *Node) open() error {
 	}
 	start, err := n.loadState()
 	if err != nil {
+		return err
+	}
+	if err := errors.Join(n.openKey(), n.openTrust()); err != nil {
 		return err
 	}
 	n.probation.Store(n.startsOnProbation(start))

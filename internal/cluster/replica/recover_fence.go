@@ -13,7 +13,8 @@ import (
 // After an operator has recovered a new cluster from one store, the nodes with the other stores may
 // come back. Two of them could elect a master and serve the abandoned data next to the new cluster,
 // which is called the successor. A node therefore leaves raft permanently at its first contact with a
-// successor of its cluster, or with a node that has left for that reason.
+// successor of its cluster, or with a node that has left for that reason. Anybody can make up the ID of
+// a successor, so the successor must also prove the cluster's secret, or be trusted like a member.
 //
 // A recovered node that has not served yet sends a hello with both Empty and a cluster ID. It does
 // not count as a successor until it serves.

@@ -158,8 +158,12 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 	if err := n.saveIdentity(ident); err != nil {
 		return s, err
 	}
+	latest, err := MemberTable(n.fs, n.cfg.Dir, n.wal, s.applied, encodeMembership(s.conf, s.table))
+	if err != nil {
+		latest = s.table // applying the log finds the damage
+	}
 	s.conf = &pb.ConfState{Voters: []uint64{ident.ID}}
-	s.table = &seat.Table{Cluster: ident.Cluster, Replicas: 1, Version: s.table.Version + 1,
+	s.table = &seat.Table{Cluster: ident.Cluster, Replicas: 1, Version: s.table.Version + 1, Trust: latest.Trust.Inherited(),
 		Seats: []seat.Member{{Name: n.cfg.Seat, ID: ident.ID, Incarnation: ident.Incarnation}}}
 	s.recoveryPending, s.chosen, s.served = true, true, r.served
 	n.log.Warn("Starting a new single-node cluster from this store, as requested by an operator", "cluster", fmt.Sprintf("%x", ident.Cluster))

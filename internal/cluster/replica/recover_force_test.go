@@ -527,7 +527,7 @@ func TestContinueAloneDuringResizeIsRefused(t *testing.T) {
 		removed := others(c, master)[0]
 		before := removed.node.Status()
 		_ = master.node.do(func(l *loop) error {
-			table, changes := applyAction(l.table, seat.Action{Kind: seat.Resize, Seats: []seat.Member{*l.table.Member(uint64(l.id))}})
+			table, changes := applyAction(l.table, seat.Action{Kind: seat.Resize, Seats: []seat.Member{*l.table.Member(uint64(l.id))}}, nil)
 			l.reconfigure(table, changes...)
 			return nil
 		})

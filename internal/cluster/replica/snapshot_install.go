@@ -51,8 +51,12 @@ func (n *Node) install(s *pb.Snapshot) error {
 		if err := n.cfg.Machine.Restore(n.path(dirStaging)); err != nil {
 			return fmt.Errorf("restore snapshot at index %d: %w", index, err)
 		}
-		if i, t, _ := n.cfg.Machine.Applied(); i != index || t != term {
+		i, t, membership := n.cfg.Machine.Applied()
+		if i != index || t != term {
 			return fmt.Errorf("restore snapshot at index %d, term %d: state is at index %d, term %d", index, term, i, t)
+		}
+		if _, table, err := decodeMembership(membership); err == nil { // finishInstall reports the error
+			n.trust(table) // a hello that names the cluster must prove its secret
 		}
 		n.applier.applied = index
 		return nil

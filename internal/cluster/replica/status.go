@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -63,6 +64,11 @@ type Status struct {
 	Strangers []Stranger
 	NoLinks   map[string]string // connection errors that an operator must fix, by address
 
+	Key        nodekey.Public
+	Keys       []nodekey.Public // the keys that this node admits; empty if it admits all
+	Applicants []Applicant
+	Unapproved bool // this node has no leader, and a peer refuses its key
+
 	Preference Preference // see SetPreference
 
 	Flush     time.Duration // usual duration of the last log writes; 0 if unknown
@@ -76,6 +82,7 @@ type PeerStatus struct {
 	ID        ID
 	Seat      string
 	Address   string
+	Key       nodekey.Public
 	Up        bool          // connected in both directions
 	Encrypted bool          // both connections use TLS
 	Heard     time.Duration // time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
@@ -173,6 +180,7 @@ func (n *Node) Status() Status {
 	if n.mesh != nil {
 		s.NoLinks = n.mesh.Refusals()
 	}
+	n.addAdmissionLocked(&s)
 	for i := range s.Peers {
 		p := &s.Peers[i]
 		p.Heard, p.Encrypted = n.mesh.Heard(p.ID), n.mesh.Encrypted(p.ID)
@@ -188,7 +196,7 @@ func (n *Node) Status() Status {
 func (q *peer) status(id ID) PeerStatus {
 	r := &q.report
 	s := PeerStatus{
-		ID: id, Seat: q.hello.Seat, Address: q.hello.Address, Up: q.up, Reported: q.reportedAt != 0,
+		ID: id, Seat: q.hello.Seat, Address: q.hello.Address, Key: q.hello.Proof.Key, Up: q.up, Reported: q.reportedAt != 0,
 		LastTerm: r.LastTerm, LastIndex: r.LastIndex, Weight: r.Weight,
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}
@@ -311,6 +319,7 @@ func (n *Node) failure() error {
 // publish makes the loop's state visible at the end of a turn.
 func (l *loop) publish() {
 	n := l.n
+	l.trustTable()
 	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waitingToGrow(), held: l.held, chosen: l.chosen, yielded: l.yielded, resizing: l.resizeReason, behind: l.behindReason()}
 	v.awaited, v.hindered = l.awaitedVersion(), l.race.hindered(l.lastTurn)
 	for _, id := range l.conf.GetLearners() {

@@ -114,13 +114,14 @@ func (d *Driver) bootstrap(ctx context.Context) {
 func (d *Driver) decide(st *replica.Status) *seat.Table {
 	f := seat.Founding{
 		Replicas: d.cfg.Replicas, All: true, Names: d.cfg.Peers, Init: d.init.Load(), Vacant: seat.NewID,
-		Self: seat.Participant{Seat: st.Seat, ID: uint64(st.ID), Address: d.cfg.Replica.Address(), Empty: st.Empty, Founded: st.Founded},
+		Secret: seat.NewSecret(), Now: time.Now(),
+		Self: seat.Participant{Seat: st.Seat, ID: uint64(st.ID), Address: d.cfg.Replica.Address(), Key: st.Key, Empty: st.Empty, Founded: st.Founded},
 	}
 	_, _ = rand.Read(f.Cluster[:])
 	for i := range st.Peers {
 		if p := &st.Peers[i]; p.Up && p.Reported {
 			f.Others = append(f.Others, seat.Participant{
-				Seat: p.Seat, ID: uint64(p.ID), Address: p.Address, Empty: p.Empty, Founded: p.Founded,
+				Seat: p.Seat, ID: uint64(p.ID), Address: p.Address, Key: p.Key, Empty: p.Empty, Founded: p.Founded,
 			})
 		}
 	}

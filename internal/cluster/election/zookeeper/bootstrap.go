@@ -17,19 +17,23 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
-// A record is the data of the cluster record, the znode that bootstraps a cluster.
+// A record is the data of the cluster record, the znode that bootstraps a cluster. Anybody may read it.
 type record struct {
-	Table []byte `json:"table"` // encoded seat.Table, in base64
+	Table   []byte `json:"table"`             // encoded seat.Table without its secret, in base64
+	Descent []byte `json:"descent,omitempty"` // see seat.Table.Descent
 }
 
 // recordName returns the name of the znode that holds the cluster record for a broker name.
 func recordName(broker string) string { return "quorate-" + url.PathEscape(broker) }
 
-func encodeRecord(t *seat.Table) ([]byte, error) { return json.Marshal(record{Table: t.Append(nil)}) }
+func encodeRecord(t *seat.Table) ([]byte, error) {
+	return json.Marshal(record{Table: t.Public().Append(nil), Descent: t.Descent(t.Cluster)})
+}
 
-func decodeRecord(data []byte) (*seat.Table, []byte, error) {
+func decodeRecord(data []byte) (*seat.Table, *record, error) {
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, nil, fmt.Errorf("cluster record: %w", err)
@@ -38,7 +42,7 @@ func decodeRecord(data []byte) (*seat.Table, []byte, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster record: %w", err)
 	}
-	return t, r.Table, nil
+	return t, &r, nil
 }
 
 // bootstrapState is the bootstrap state that the driver keeps between calls of syncOnce.
@@ -61,7 +65,7 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	if t.recordData == nil {
 		return d.createRecord(t, st)
 	}
-	table, raw, err := decodeRecord(t.recordData)
+	table, r, err := decodeRecord(t.recordData)
 	if err != nil {
 		return err
 	}
@@ -78,10 +82,10 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 		d.progress.log(d, "A cluster exists, but this node has a store that belongs to no cluster: an operator must inspect the store")
 	case s == nil || s.ID != uint64(st.ID) || table.Version != 1:
 		d.progress.log(d, "The cluster already exists: waiting for its master to add this node")
-	case !bytes.Equal(d.bootstrapState.refused, raw):
-		err := d.cfg.Replica.Found(raw)
+	case !bytes.Equal(d.bootstrapState.refused, r.Table):
+		err := d.cfg.Replica.Found(r.Table)
 		if err != nil && !errors.Is(err, replica.ErrFounded) { // a master may have added this node already
-			d.bootstrapState.refused = bytes.Clone(raw)
+			d.bootstrapState.refused = bytes.Clone(r.Table)
 			d.log.Error("Cannot bootstrap from the cluster record in ZooKeeper", "error", err)
 		}
 	}
@@ -201,13 +205,14 @@ func (d *Driver) restoreRecord(t *tree, data []byte, text string) error {
 
 // bootstrapInput returns this node's view of the nodes that could take part in a bootstrap.
 func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
-	f := seat.Founding{Replicas: d.cfg.Replicas, Vacant: seat.NewID}
+	f := seat.Founding{Replicas: d.cfg.Replicas, Vacant: seat.NewID, Now: time.Now()}
 	_, _ = rand.Read(f.Cluster[:])
 	for i := range r.members {
 		m := &r.members[i]
 		order, _ := strconv.ParseUint(m.sequence, 10, 64)
+		key, _ := nodekey.Parse(m.Key) // a node of the previous release has none
 		p := seat.Participant{
-			Seat: m.Seat, ID: uint64(m.node()), Address: m.Link,
+			Seat: m.Seat, ID: uint64(m.node()), Address: m.Link, Key: key,
 			Empty: m.State == stateEmpty, Founded: m.bootstrapped(), Order: order,
 		}
 		if m.node() == st.ID {

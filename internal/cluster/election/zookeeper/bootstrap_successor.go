@@ -1,6 +1,7 @@
 package zookeeper
 
 import (
+	"crypto/hmac"
 	"errors"
 	"fmt"
 	"slices"
@@ -69,16 +70,24 @@ func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
 // checkSuperseded records whether the record belongs to a successor of this node's cluster. The
 // replica's fence is durable, so it also holds while ZooKeeper is down.
 func (d *Driver) checkSuperseded(t *tree, st *replica.Status) {
-	record, _, err := decodeRecord(t.recordData)
+	record, r, err := decodeRecord(t.recordData)
 	if err != nil || !st.Founded || st.Alone && st.Chosen {
 		return // reconcileRecord handles these cases
 	}
-	if r, ok := d.cfg.Replica.(interface{ Fence(cluster [16]byte) }); ok {
-		r.Fence(record.Cluster)
+	proved := st.Table == nil || provesDescent(r, record.Cluster, st.Table)
+	if node, ok := d.cfg.Replica.(interface{ Fence(cluster [16]byte) }); ok && proved {
+		node.Fence(record.Cluster)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.succeeded = st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)
+	d.mu.succeeded = proved && st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)
+}
+
+// provesDescent reports whether the record of a cluster was written with the secret of the table own, if
+// own has one. Otherwise everybody who can write to ZooKeeper could stop a cluster for good.
+func provesDescent(r *record, cluster [16]byte, own *seat.Table) bool {
+	want := own.Descent(cluster)
+	return want == nil || hmac.Equal(want, r.Descent)
 }
 
 // supersede overwrites the cluster record if it has not changed since it was last read. It reports

@@ -347,6 +347,9 @@ func (d *Driver) ownMember(st *replica.Status, r *roster, own string) *Member {
 		ID: d.cfg.BrokerName, Position: -1, Weight: d.cfg.Weight, Node: election.NodeText(st.ID),
 		Seat: d.cfg.MemberName, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st), survivor: survivor(st, r),
 	}
+	if st.Empty && !st.Key.IsZero() {
+		m.Key = st.Key.String()
+	}
 	if d.cfg.Container != "" {
 		m.Container = &d.cfg.Container
 	}

@@ -36,7 +36,8 @@ type Member struct {
 	Link      string  `json:"link"`    // host:port for replication connections
 	Term      uint64  `json:"term"`    // term of the last log entry
 	State     string  `json:"state"`
-	Seat      string  `json:"seat"` // member name that the node was configured with
+	Seat      string  `json:"seat"`          // member name that the node was configured with
+	Key       string  `json:"key,omitempty"` // fingerprint of an empty node's key, which only a bootstrap uses
 
 	sequence string // ten digits from the znode's name; not part of the data
 	survivor string // see the function survivor; published because another node may be the one that bootstraps

@@ -25,13 +25,13 @@ func (s *sink) Down(ID, error)                       {}
 func (s *sink) Receive(_ ID, _ Class, p []byte)      { s.bytes.Add(int64(len(p))) }
 func (s *sink) Stream(_ Hello, _ string, c net.Conn) { _ = c.Close() }
 
-// BenchmarkLoopback sends payloads over real sockets, from one mesh to another, without and with TLS.
+// BenchmarkLoopback sends payloads over real sockets, from one mesh to another, with keys and with certificates.
 func BenchmarkLoopback(b *testing.B) {
 	root := ca.New(b, "root")
 	secure := stores(b, root, root.Issue(b, "all")).Mutual()
 	for _, size := range []int{100, 1 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) { loopback(b, size, nil) })
-		b.Run(fmt.Sprint(size, "-tls"), func(b *testing.B) { loopback(b, size, secure) })
+		b.Run(fmt.Sprint(size, "-certificates"), func(b *testing.B) { loopback(b, size, secure) })
 	}
 }
 

@@ -17,12 +17,11 @@ import (
 
 // A dialer keeps redialing one address.
 type dialer struct {
-	addr         string
-	cancel       context.CancelFunc
-	wake         chan struct{} // cuts the delay before the next attempt short
-	began        time.Duration // start of the first attempt
-	tried        atomic.Bool   // the first attempt has had a result
-	silentCloses int           // consecutive attempts that the peer closed at the start of TLS
+	addr   string
+	cancel context.CancelFunc
+	wake   chan struct{} // cuts the delay before the next attempt short
+	began  time.Duration // start of the first attempt
+	tried  atomic.Bool   // the first attempt has had a result
 }
 
 // SetPeers sets the addresses of the other nodes. New addresses are dialed indefinitely. Links to
@@ -146,7 +145,7 @@ var errDuplicate = errors.New("already connected to this peer at another address
 // transmit dials once and writes until the connection breaks.
 func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 	helloVersion := m.helloVersion.Load()
-	hello, c, tlsErr, err := m.connectPeer(ctx, d)
+	hello, c, passedOver, err := m.connectPeer(ctx, d.addr)
 	d.tried.Store(true)
 	if err != nil {
 		return err
@@ -157,14 +156,14 @@ func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 		_ = c.Close()
 		return errDuplicate
 	}
-	m.logEncryption(out, tlsErr)
+	m.logEncryption(out, passedOver)
 	m.noteDialResult(d.addr, nil)
 	stop := context.AfterFunc(ctx, func() { p.drop(out, errors.New("the address was removed from the list of peers")) })
 	defer stop()
 	// The peer never writes on this connection, so Read returns only when it breaks.
 	m.wg.Go(func() {
 		var b [1]byte
-		_, err := c.Read(b[:])
+		_, err := c.socket.Conn.Read(b[:]) // below TLS; see conn.seal
 		if err == nil {
 			err = ErrFrame
 		}
@@ -175,30 +174,28 @@ func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 	return err
 }
 
-// connectPeer connects to a dialer's address, over TLS if it is configured. If TLS is optional, it
-// falls back to plain TCP for a peer without TLS or with an invalid certificate. The third result
-// is the reason for the fallback.
-func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.Conn, tlsErr, err error) {
-	hello, c, err = m.connect(ctx, d.addr, "", m.cfg.TLS != nil)
-	if !errors.Is(err, errClosedOnTLS) {
-		d.silentCloses = 0
-	} else if d.silentCloses++; d.silentCloses > 1 { // one close proves nothing, because a process that is exiting also closes the connection
-		err = errTLS{err}
+// connectPeer connects to addr in the first mode that works. passedOver is the reason why the
+// preferred mode has failed, or nil.
+func (m *Mesh) connectPeer(ctx context.Context, addr string) (hello Hello, c *conn, passedOver, err error) {
+	modes := m.modes()
+	hello, c, err = m.connect(ctx, addr, "", modes[0])
+	if len(modes) > 1 && (isRefusedOrTLS(err) || mayLackTLS(err)) {
+		passedOver = err
+		hello, c, err = m.connect(ctx, addr, "", modes[1])
 	}
-	if !m.cfg.TLSOptional || !isRefusedOrTLS(err) {
-		return hello, c, nil, err
+	if slices.Contains(modes, byKey) && mayLackTLS(err) {
+		passedOver = err
+		hello, c, err = m.connect(ctx, addr, "", unencrypted)
 	}
-	tlsErr = err
-	hello, c, err = m.connect(ctx, d.addr, "", false)
-	if _, refused := errors.AsType[refusal](err); refused && err.Error() != tlsErr.Error() {
-		err = fmt.Errorf("%w; without TLS: %w", tlsErr, err) // the peer may require TLS
+	if isRefusedOrTLS(err) && isRefusedOrTLS(passedOver) && err.Error() != passedOver.Error() {
+		err = fmt.Errorf("%w; without a certificate: %w", passedOver, err) // the peer may require one
 	}
-	return hello, c, tlsErr, err
+	return hello, c, passedOver, err
 }
 
 // connect dials addr and performs the handshake. The handshake timeout starts only after the dial,
 // because the name lookup can be slow if a name server is down.
-func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hello, net.Conn, error) {
+func (m *Mesh) connect(ctx context.Context, addr, kind string, how mode) (Hello, *conn, error) {
 	if len(kind) > maxKind {
 		return Hello{}, nil, fmt.Errorf("stream kind has %d bytes, the limit is %d", len(kind), maxKind)
 	}
@@ -209,7 +206,7 @@ func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hel
 		return Hello{}, nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
-	hello, c, err := m.handshake(raw, addr, kind, secure)
+	hello, c, err := m.handshake(raw, addr, kind, how)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -223,16 +220,14 @@ func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hel
 	return hello, c, nil
 }
 
-// handshake performs the TLS handshake, if requested, and the link handshake on a dialed
-// connection.
-func (m *Mesh) handshake(raw net.Conn, addr, kind string, secure bool) (Hello, net.Conn, error) {
+// handshake performs the TLS handshake and the link handshake on a dialed connection.
+func (m *Mesh) handshake(raw net.Conn, addr, kind string, how mode) (Hello, *conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
 		return Hello{}, nil, err
 	}
-	c := raw
-	if secure {
-		var err error
-		if c, err = m.secure(raw, addr); err != nil {
+	c := plainConn(raw)
+	if how != unencrypted {
+		if err := m.secure(c, addr, how); err != nil {
 			return Hello{}, nil, err
 		}
 	}

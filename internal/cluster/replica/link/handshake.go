@@ -21,18 +21,18 @@ import (
 //
 //	D → A  magic(8)  nonceD(32)
 //	A → D  magic(8)  nonceA(32)
-//	D → A  block D: kind string, hello      HMAC("D", nonceD, nonceA, block D)
-//	A → D  block A: verdict string, hello   HMAC("A", nonceD, nonceA, block D, block A)
+//	D → A  block D: kind string, hello, proof      HMAC("D", nonceD, nonceA, block D)
+//	A → D  block A: verdict string, hello, proof   HMAC("A", nonceD, nonceA, block D, block A)
 //
 // The kind is empty for a link and otherwise names a stream. An empty verdict accepts the
-// connection. Neither side allocates more than maxBlock for a length that the peer sends. With TLS,
-// the handshake runs inside the TLS connection, and the HMACs also cover 32 bytes that only its two
-// ends know (see channelBinding).
+// connection. Neither side allocates more than maxBlock for a length that the peer sends. The
+// handshake runs inside TLS, and the HMACs also cover 32 bytes that only its two ends know (see
+// channelBinding). proof.go shows the proof.
 const (
 	family    = "QUORATE"
 	magic     = family + "3" // version 2 lacked earlier incarnations; version 1 also lacked payload lengths
 	nonceSize = 32
-	maxBlock  = 2048
+	maxBlock  = 2048 + proofSize + MaxVouchers
 	maxText   = 512
 	maxKind   = 64
 )
@@ -50,26 +50,27 @@ func (r refusal) Error() string { return "refused by the peer: " + r.reason }
 
 // dialHandshake performs the dialer's side of the handshake and returns the peer's hello. The
 // caller has set the deadline.
-func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
-	nonces, err := exchange(c, true, nil)
+func (m *Mesh) dialHandshake(c *conn, kind string) (Hello, error) {
+	nonces, err := exchange(c, true)
 	if err != nil {
 		return Hello{}, err
 	}
-	local := appendHello(appendText(nil, kind), m.cfg.Self())
-	if err := writeBlock(c, local, m.proof("D", nonces, local)); err != nil {
+	c.nonces = nonces
+	local := m.block(kind, c, "D")
+	if err := writeBlock(c, local, m.tokenMAC("D", nonces, local)); err != nil {
 		return Hello{}, err
 	}
-	remote, proof, err := readBlock(c)
+	remote, mac, err := readBlock(c)
 	if errors.Is(err, io.EOF) || platform.Is(err, syscall.ECONNRESET) {
 		return Hello{}, fmt.Errorf("%w, or it rejected that token: %w", ErrToken, err)
 	}
 	if err != nil {
 		return Hello{}, err
 	}
-	if !hmac.Equal(proof, m.proof("A", nonces, local, remote)) {
+	if !hmac.Equal(mac, m.tokenMAC("A", nonces, local, remote)) {
 		return Hello{}, ErrToken
 	}
-	verdict, peer, err := parseBlock(remote)
+	verdict, peer, err := m.openBlock(remote, c, "A")
 	if err != nil {
 		return Hello{}, err
 	}
@@ -81,20 +82,21 @@ func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 }
 
 // acceptHandshake performs the acceptor's side of the handshake and returns the peer's hello and
-// the kind. The caller has set the deadline. first holds any bytes that it has already read.
-func (m *Mesh) acceptHandshake(c net.Conn, first []byte) (Hello, string, error) {
-	nonces, err := exchange(c, false, first)
+// the kind. The caller has set the deadline.
+func (m *Mesh) acceptHandshake(c *conn) (Hello, string, error) {
+	nonces, err := exchange(c, false)
 	if err != nil {
 		return Hello{}, "", err
 	}
-	remote, proof, err := readBlock(c)
+	c.nonces = nonces
+	remote, mac, err := readBlock(c)
 	if err != nil {
 		return Hello{}, "", err
 	}
-	if !hmac.Equal(proof, m.proof("D", nonces, remote)) {
+	if !hmac.Equal(mac, m.tokenMAC("D", nonces, remote)) {
 		return Hello{}, "", ErrToken
 	}
-	kind, peer, err := parseBlock(remote)
+	kind, peer, err := m.openBlock(remote, c, "D")
 	if err != nil {
 		return Hello{}, "", err
 	}
@@ -109,14 +111,28 @@ func (m *Mesh) acceptHandshake(c net.Conn, first []byte) (Hello, string, error) 
 	if rejection != nil {
 		verdict = rejection.Error()
 	}
-	local := appendHello(appendText(nil, verdict), m.cfg.Self())
-	if err := writeBlock(c, local, m.proof("A", nonces, remote, local)); err != nil {
+	local := m.block(verdict, c, "A")
+	if err := writeBlock(c, local, m.tokenMAC("A", nonces, remote, local)); err != nil {
 		return peer, kind, err
 	}
 	if rejection != nil {
 		return peer, kind, rejection
 	}
 	return peer, kind, c.SetDeadline(time.Time{})
+}
+
+// block returns a text, this node's hello and its proof for c.
+func (m *Mesh) block(text string, c *conn, direction string) []byte {
+	return m.appendProof(appendHello(appendText(nil, text), m.cfg.Self()), c, direction)
+}
+
+// openBlock decodes a peer's block and verifies its proof.
+func (m *Mesh) openBlock(block []byte, c *conn, direction string) (string, Hello, error) {
+	text, peer, rest, err := parseBlock(block)
+	if err == nil {
+		peer.Proof, err = m.checkProof(rest, c, direction)
+	}
+	return text, peer, err
 }
 
 // finish admits the acceptor and clears the handshake deadline.
@@ -145,9 +161,9 @@ var (
 	errCopy = errors.New("this node's identity is in use by another node")
 )
 
-// exchange sends this side's nonce and reads the peer's. first holds any bytes that were already
-// read. It returns nonceD, nonceA and the TLS channel binding, concatenated.
-func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
+// exchange sends this side's nonce and reads the peer's. It returns nonceD, nonceA and the TLS
+// channel binding, concatenated.
+func exchange(c *conn, dialed bool) ([]byte, error) {
 	binding, err := channelBinding(c)
 	if err != nil {
 		return nil, err
@@ -157,13 +173,14 @@ func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
 	if _, err := rand.Read(local[len(magic):]); err != nil {
 		return nil, err
 	}
+	markNonce(c, local[len(magic):])
 	if dialed {
 		if _, err := c.Write(local); err != nil {
 			return nil, err
 		}
 	}
 	remote := make([]byte, len(magic)+nonceSize)
-	if _, err := io.ReadFull(c, remote[copy(remote, first):len(magic)]); err != nil {
+	if _, err := io.ReadFull(c, remote[:len(magic)]); err != nil {
 		return nil, err
 	}
 	if string(remote[:len(family)]) != family {
@@ -178,6 +195,9 @@ func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
 		}
 		return nil, fmt.Errorf("%w: it sent %q, and this node uses %q", ErrProtocol, remote[:len(magic)], magic)
 	}
+	if err := checkNonce(c, remote[len(magic):]); err != nil {
+		return nil, err
+	}
 	if dialed {
 		return slices.Concat(local[len(magic):], remote[len(magic):], binding), nil
 	}
@@ -187,8 +207,8 @@ func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
 	return slices.Concat(remote[len(magic):], local[len(magic):], binding), nil
 }
 
-// proof returns the HMAC of the direction, both nonces and the blocks so far, keyed with the token.
-func (m *Mesh) proof(direction string, nonces []byte, blocks ...[]byte) []byte {
+// tokenMAC returns the HMAC of the direction, both nonces and the blocks so far, keyed with the token.
+func (m *Mesh) tokenMAC(direction string, nonces []byte, blocks ...[]byte) []byte {
 	h := hmac.New(sha256.New, []byte("quorate link "+m.cfg.Token))
 	h.Write([]byte(direction))
 	h.Write(nonces)
@@ -201,13 +221,13 @@ func (m *Mesh) proof(direction string, nonces []byte, blocks ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-func writeBlock(c net.Conn, block, proof []byte) error {
+func writeBlock(c net.Conn, block, mac []byte) error {
 	b := binary.BigEndian.AppendUint16(nil, uint16(len(block)))
-	_, err := c.Write(append(append(b, block...), proof...))
+	_, err := c.Write(append(append(b, block...), mac...))
 	return err
 }
 
-func readBlock(c net.Conn) (block, proof []byte, err error) {
+func readBlock(c net.Conn) (block, mac []byte, err error) {
 	var n [2]byte
 	if _, err := io.ReadFull(c, n[:]); err != nil {
 		return nil, nil, err
@@ -248,13 +268,13 @@ func appendHello(b []byte, h Hello) []byte {
 
 var errBlock = errors.New("malformed handshake")
 
-// parseBlock decodes a string followed by a hello.
-func parseBlock(b []byte) (string, Hello, error) {
+// parseBlock decodes a string followed by a hello, and returns the bytes after them.
+func parseBlock(b []byte) (string, Hello, []byte, error) {
 	const flag = 8 + 16 + 8 + 4
 	const fixed = flag + 1 + len(Starts{})*8
 	text, b, ok := cutText(b)
 	if !ok || len(b) < fixed || b[flag] > 1 {
-		return "", Hello{}, errBlock
+		return "", Hello{}, nil, errBlock
 	}
 	h := Hello{
 		ID: ID(binary.BigEndian.Uint64(b)), Cluster: [16]byte(b[8:24]), Incarnation: binary.BigEndian.Uint64(b[24:]),
@@ -265,12 +285,12 @@ func parseBlock(b []byte) (string, Hello, error) {
 	}
 	b = b[fixed:]
 	if h.Seat, b, ok = cutText(b); !ok {
-		return "", Hello{}, errBlock
+		return "", Hello{}, nil, errBlock
 	}
-	if h.Address, b, ok = cutText(b); !ok || len(b) != 0 {
-		return "", Hello{}, errBlock
+	if h.Address, b, ok = cutText(b); !ok {
+		return "", Hello{}, nil, errBlock
 	}
-	return text, h, nil
+	return text, h, b, nil
 }
 
 func cutText(b []byte) (string, []byte, bool) {

@@ -1,5 +1,5 @@
-// Package link provides the replication connections between the nodes of a cluster. The
-// authenticated mesh carries opaque payloads in three priority classes and reports broken
+// Package link provides the replication connections between the nodes of a cluster. The encrypted
+// and authenticated mesh carries opaque payloads in three priority classes and reports broken
 // connections immediately.
 //
 // A link between two nodes consists of two TCP connections, one for each direction. A node sends on
@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // ID identifies a node. It is created with the node's directory and is never zero.
@@ -27,8 +28,7 @@ type ID uint64
 // directory.
 type Starts [32]uint64
 
-// A Hello is the description that a node sends at the start of a connection. It is authenticated
-// with the token.
+// A Hello is the description that a node sends at the start of a connection.
 type Hello struct {
 	ID          ID
 	Cluster     [16]byte // zero if the node belongs to no cluster
@@ -38,6 +38,7 @@ type Hello struct {
 	Replicas    int
 	Address     string // the node's replication address, host:port
 	Empty       bool   // the node has no store
+	Proof       Proof  // set by the mesh in a peer's hello; ignored in the result of Config.Self
 }
 
 // A Class is the priority of a payload. Urgent payloads wait for at most one fragment of the other
@@ -83,17 +84,19 @@ type Network interface {
 
 // Config configures a Mesh. A zero field selects the default given in its comment.
 type Config struct {
-	Self    func() Hello // called for each connection
-	Token   string       // shared secret; both sides prove that they have it without sending it
+	Self    func() Hello  // called for each connection
+	Token   string        // shared secret; both sides prove that they have it without sending it
+	Key     *nodekey.Key  // defaults to a new key
+	Papers  func() Papers // called for each connection; defaults to none
 	Network Network
 	Bind    string // host:port
 	Handler Handler
 	Log     *slog.Logger
 	Clock   func() time.Duration // defaults to Now
 
-	TLS         *tls.Config // enables TLS if not nil; both ends present a certificate
+	TLS         *tls.Config // the operator's certificates, which both ends present; nil if there are none
 	TLSName     string      // name required in every node's certificate; empty means the host of the node's address
-	TLSOptional bool        // also connect to nodes without TLS
+	TLSOptional bool        // also connect to nodes without a valid certificate
 
 	KeepAlive     time.Duration    // keep-alive interval on an idle connection; 100 ms
 	Silence       time.Duration    // a connection is closed after this time without data; 3 s
@@ -127,6 +130,12 @@ func (c Config) withDefaults() Config {
 	number(&c.MaxPayload, 16<<20)
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
+	}
+	if c.Key == nil {
+		c.Key = nodekey.New(nodekey.NewSeed())
+	}
+	if c.Papers == nil {
+		c.Papers = func() Papers { return Papers{} }
 	}
 	if c.Clock == nil {
 		c.Clock = Now

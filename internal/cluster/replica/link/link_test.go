@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -142,7 +143,7 @@ func TestLink(t *testing.T) {
 // timeoutOf returns the TCP user timeout of a connection.
 func timeoutOf(t *testing.T, c net.Conn) time.Duration {
 	t.Helper()
-	raw, err := c.(*net.TCPConn).SyscallConn()
+	raw, err := c.(*conn).socket.Conn.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,13 +185,13 @@ func TestBrokenLinkComesBack(t *testing.T) {
 func TestUnauthenticatedPeers(t *testing.T) {
 	a, b := start(t, 1, "secret"), start(t, 2, "other")
 	a.SetPeers([]string{b.addr})
-	_, _, err := a.connect(context.Background(), b.addr, "", false)
+	_, _, err := a.connect(context.Background(), b.addr, "", byKey)
 	if err == nil {
 		t.Error("a wrong token was accepted")
 	}
 	b.refuse = errors.New("too late")
 	c, d := start(t, 3, "other"), b
-	if _, _, err := c.connect(context.Background(), d.addr, "", false); err == nil || err.Error() != "refused by the peer: too late" {
+	if _, _, err := c.connect(context.Background(), d.addr, "", byKey); err == nil || err.Error() != "refused by the peer: too late" {
 		t.Errorf("refusal: %v", err)
 	}
 	for _, junk := range []string{"GET / HTTP/1.1\r\n\r\n", magic, magic + string(make([]byte, 32)) + "\xff\xff" + string(make([]byte, 5000))} {
@@ -241,7 +242,7 @@ func TestOtherVersion(t *testing.T) {
 		_, _ = c.Write(append([]byte("QUORATE1"), make([]byte, nonceSize)...))
 		_, _ = io.Copy(io.Discard, c)
 	}()
-	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", false); !errors.Is(err, ErrProtocol) {
+	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", unencrypted); !errors.Is(err, ErrProtocol) {
 		t.Errorf("an older node: %v", err)
 	}
 }
@@ -250,7 +251,7 @@ func TestOtherVersion(t *testing.T) {
 // this node's proof is rejected.
 func TestReflection(t *testing.T) {
 	a := start(t, 1, "secret")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := tls.Listen("tcp", "127.0.0.1:0", a.keyConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +264,7 @@ func TestReflection(t *testing.T) {
 		defer c.Close()
 		_, _ = io.Copy(c, c) // echo
 	}()
-	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", false); !errors.Is(err, ErrToken) {
+	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", byKey); !errors.Is(err, ErrToken) {
 		t.Errorf("connect to an echo server: %v", err)
 	}
 }
@@ -414,11 +415,11 @@ func FuzzFrames(f *testing.F) {
 func FuzzHello(f *testing.F) {
 	f.Add(appendHello(appendText(nil, "snapshot"), Hello{ID: 1, Seat: "a", Address: "b", Replicas: 3, Empty: true}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		text, h, err := parseBlock(b)
+		text, h, rest, err := parseBlock(b)
 		if err != nil {
 			return
 		}
-		if again := appendHello(appendText(nil, text), h); !bytes.Equal(again, b) {
+		if again := append(appendHello(appendText(nil, text), h), rest...); !bytes.Equal(again, b) {
 			t.Fatalf("%x became %x", b, again)
 		}
 	})

@@ -30,7 +30,8 @@ type Mesh struct {
 		dialers  map[string]*dialer
 		refusals map[string]string // connection errors that an operator must fix, by address
 		peers    map[ID]*peer
-		halfOpen *list.List // connections in the handshake (net.Conn), oldest first
+		streams  map[*conn]Hello // that Handler.Stream is serving
+		halfOpen *list.List      // connections in the handshake (net.Conn), oldest first
 	}
 	failures     logging.Limiter[string] // failed handshakes, by reason
 	helloVersion atomic.Uint64           // number of UpdateSelf calls
@@ -44,6 +45,7 @@ func New(cfg Config) *Mesh {
 	m.mu.refusals = make(map[string]string)
 	m.failures = logging.Limiter[string]{Burst: 1, Every: failureLogEvery, MaxKinds: maxFailureReasons}
 	m.mu.peers = make(map[ID]*peer)
+	m.mu.streams = make(map[*conn]Hello)
 	m.mu.halfOpen = list.New()
 	return m
 }
@@ -132,7 +134,7 @@ func (m *Mesh) accepted(ctx context.Context, raw net.Conn) {
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	defer stop()
 	if kind != "" {
-		m.cfg.Handler.Stream(peer, kind, c)
+		m.serveStream(peer, kind, c)
 		return
 	}
 	if err := setUserTimeout(raw); err != nil {
@@ -141,6 +143,21 @@ func (m *Mesh) accepted(ctx context.Context, raw net.Conn) {
 		return
 	}
 	m.receive(ctx, peer, c)
+}
+
+// serveStream passes a stream to the handler, where a Review can close it.
+func (m *Mesh) serveStream(peer Hello, kind string, c *conn) {
+	m.mu.Lock()
+	m.mu.streams[c] = peer
+	m.mu.Unlock()
+	if m.cfg.Handler.Admit(peer) == nil { // a Review may have missed the connection
+		m.cfg.Handler.Stream(peer, kind, c)
+	} else {
+		_ = c.Close()
+	}
+	m.mu.Lock()
+	delete(m.mu.streams, c)
+	m.mu.Unlock()
 }
 
 // begin registers an incoming handshake. If there are too many, it closes the oldest.
@@ -181,7 +198,7 @@ func (m *Mesh) logFailure(c net.Conn, err error) {
 // receive reads from an accepted connection until it breaks. The connection is attached to its peer
 // only after the first frame has arrived. A peer that already has a connection to this node closes
 // the duplicate without sending a frame, so a duplicate never replaces the working connection.
-func (m *Mesh) receive(ctx context.Context, hello Hello, c net.Conn) {
+func (m *Mesh) receive(ctx context.Context, hello Hello, c *conn) {
 	p := m.peer(hello.ID)
 	in := newInbound(m, hello, c)
 	if err := in.first(); err != nil {
@@ -244,7 +261,7 @@ func (m *Mesh) Encrypted(id ID) bool {
 	return p != nil && p.encrypted()
 }
 
-// UpdateSelf sends all peers the new result of Config.Self. The ID and the incarnation must not
+// UpdateSelf sends all peers the new results of Config.Self and Config.Papers. The ID and the incarnation must not
 // change.
 func (m *Mesh) UpdateSelf() {
 	m.helloVersion.Add(1)
@@ -314,11 +331,11 @@ func (m *Mesh) Open(ctx context.Context, to ID, kind string) (net.Conn, error) {
 	if p == nil {
 		return nil, fmt.Errorf("open a stream to %d: no such peer", to)
 	}
-	addr, secure, ok := p.dialed()
+	addr, how, ok := p.dialed()
 	if !ok {
 		return nil, fmt.Errorf("open a stream to %d: the replication connection is down", to)
 	}
-	hello, c, err := m.connect(ctx, addr, kind, secure)
+	hello, c, err := m.connect(ctx, addr, kind, how)
 	if err != nil {
 		return nil, fmt.Errorf("open a stream to %s: %w", addr, err)
 	}

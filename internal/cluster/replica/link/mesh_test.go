@@ -345,10 +345,12 @@ func TestUpdateSelf(t *testing.T) {
 		a.mu.Unlock()
 		a.UpdateSelf()
 		time.Sleep(10 * time.Millisecond)
-		if u := b.seen("update"); len(u) != 1 || u[0].hello != a.self() {
+		want := a.self()
+		want.Proof = Proof{Key: a.cfg.Key.Public(), Approved: true}
+		if u := b.seen("update"); len(u) != 1 || u[0].hello != want {
 			t.Errorf("updates: %+v", u)
 		}
-		if p := b.Peers(); len(p) != 1 || p[0] != a.self() || len(b.seen("down")) != 0 {
+		if p := b.Peers(); len(p) != 1 || p[0] != want || len(b.seen("down")) != 0 {
 			t.Errorf("peers: %+v", p)
 		}
 		a.leave(t)
@@ -459,12 +461,9 @@ func TestReplay(t *testing.T) {
 		if _, err := c.Write(rec.bytes()); err != nil {
 			t.Fatal(err)
 		}
-		got, err := io.ReadAll(c)
-		if len(got) != len(magic)+nonceSize {
-			t.Errorf("a replayed handshake received %d bytes, %v", len(got), err)
-		}
-		if a.lines.count("did not authenticate") != 1 {
-			t.Errorf("lines: %s", a.lines.text.String())
+		time.Sleep(10 * time.Second)
+		if in, _ := a.Half(); len(in) != 0 || a.lines.count("Rejected a replication connection") != 1 {
+			t.Errorf("connections: %v, lines: %s", in, a.lines.all())
 		}
 		a.leave(t)
 	})

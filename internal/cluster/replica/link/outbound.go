@@ -22,12 +22,13 @@ type outbound struct {
 	m     *Mesh
 	hello Hello
 	addr  string
-	conn  net.Conn
-	raw   syscall.RawConn // nil unless conn is a plain socket
+	conn  *conn
+	raw   syscall.RawConn // nil on an in-memory network
 	queue *queue
 
 	mu           sync.Mutex // held during a write; senders only use TryLock
-	buf          []byte     // frames that must be written next
+	frames       []byte     // frames that must be encrypted next
+	records      []byte     // encrypted bytes that must be written before them
 	helloVersion uint64     // version of this node's hello that the peer has
 	active       bool       // data was written since the last keep-alive check
 
@@ -36,10 +37,10 @@ type outbound struct {
 }
 
 // newOutbound returns a connection whose first frame is a keep-alive.
-func newOutbound(m *Mesh, hello Hello, addr string, c net.Conn, helloVersion uint64) *outbound {
+func newOutbound(m *Mesh, hello Hello, addr string, c *conn, helloVersion uint64) *outbound {
 	o := &outbound{m: m, hello: hello, addr: addr, conn: c, helloVersion: helloVersion, queue: newQueue(m.cfg.QueueBytes), done: make(chan struct{})}
-	o.buf = appendFrame(make([]byte, 0, 4<<10), keepAliveFrame, 0, nil)
-	if socket, ok := c.(*net.TCPConn); ok {
+	o.frames = appendFrame(make([]byte, 0, 4<<10), keepAliveFrame, 0, nil)
+	if socket, ok := c.socket.Conn.(*net.TCPConn); ok {
 		if raw, err := socket.SyscallConn(); err == nil { // otherwise the first write reports the error
 			o.raw = raw
 		}
@@ -73,14 +74,27 @@ func (o *outbound) writeDirectly() bool {
 		return false
 	}
 	defer o.mu.Unlock()
-	if len(o.buf) > 0 || o.helloVersion != o.m.helloVersion.Load() || o.queue.size() > maxDirect {
+	if len(o.records) > 0 || o.helloVersion != o.m.helloVersion.Load() || o.queue.size() > maxDirect {
 		return false
 	}
-	o.buf = o.queue.fill(o.buf, chunk)
-	if n := platform.TryWrite(o.raw, o.buf); n > 0 {
-		o.buf, o.active = o.buf[:copy(o.buf, o.buf[n:])], true
+	if o.encrypt() != nil {
+		return false
 	}
-	return len(o.buf) == 0
+	if n := platform.TryWrite(o.raw, o.records); n > 0 {
+		o.records, o.active = o.records[:copy(o.records, o.records[n:])], true
+	}
+	return len(o.records) == 0
+}
+
+// encrypt moves the next frames to records. After an error, every later call fails too. o.mu must be held.
+func (o *outbound) encrypt() (err error) {
+	if o.frames = o.queue.fill(o.frames, chunk); len(o.frames) == 0 {
+		return nil
+	}
+	if o.records, err = o.conn.seal(o.records, o.frames); err == nil {
+		o.frames = o.frames[:0]
+	}
+	return err
 }
 
 // write sends the queued payloads until the connection breaks. While the queue is empty, it sends a
@@ -110,18 +124,18 @@ func (o *outbound) writeChunk() (bool, error) {
 	defer o.mu.Unlock()
 	if n := o.m.helloVersion.Load(); n != o.helloVersion {
 		o.helloVersion = n
-		o.buf = appendFrame(o.buf, helloFrame, 0, appendHello(appendText(nil, ""), o.m.cfg.Self()))
+		o.frames = appendFrame(o.frames, helloFrame, 0, o.m.block("", o.conn, "D"))
 	}
-	if o.buf = o.queue.fill(o.buf, chunk); len(o.buf) == 0 {
-		return false, nil
+	if err := o.encrypt(); err != nil || len(o.records) == 0 {
+		return false, err
 	}
 	if err := o.conn.SetWriteDeadline(time.Now().Add(o.m.cfg.Silence)); err != nil {
 		return false, err
 	}
-	if _, err := o.conn.Write(o.buf); err != nil {
-		return false, err // buf stays filled, so no direct write can follow a partial frame
+	if _, err := o.conn.socket.Write(o.records); err != nil {
+		return false, err // records stays filled, so no direct write can follow a partial record
 	}
-	o.buf, o.active = o.buf[:0], true
+	o.records, o.active = o.records[:0], true
 	return true, nil
 }
 
@@ -130,7 +144,7 @@ func (o *outbound) checkKeepAlive() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.active {
-		o.buf = appendFrame(o.buf, keepAliveFrame, 0, nil)
+		o.frames = appendFrame(o.frames, keepAliveFrame, 0, nil)
 	}
 	o.active = false
 }

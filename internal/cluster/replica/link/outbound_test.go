@@ -3,7 +3,9 @@ package link
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -25,7 +27,7 @@ func TestParts(t *testing.T) {
 }
 
 // Senders write directly until the socket is full. They never block, and the writer goroutine
-// continues in the middle of a frame.
+// continues in the middle of a record.
 func TestDirectWritesToFullSocket(t *testing.T) {
 	l, err := TCP{}.Listen("127.0.0.1:0")
 	if err != nil {
@@ -41,7 +43,13 @@ func TestDirectWritesToFullSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer receiver.Close()
-	o := newOutbound(New(Config{Network: TCP{}, Silence: time.Minute}), Hello{}, "", c, 0)
+	m, sender := New(Config{Network: TCP{}, Silence: time.Minute}), plainConn(c)
+	decrypted, accepted := tls.Server(receiver, m.keyConfig()), make(chan error, 1)
+	go func() { accepted <- decrypted.Handshake() }()
+	if err := errors.Join(m.secure(sender, "", byKey), <-accepted); err != nil {
+		t.Fatal(err)
+	}
+	o := newOutbound(m, Hello{}, "", sender, 0)
 	defer o.close()
 	if _, err := o.writeChunk(); err != nil { // the first keep-alive
 		t.Fatal(err)
@@ -53,7 +61,7 @@ func TestDirectWritesToFullSocket(t *testing.T) {
 		if !o.send(Append, newPayload(binary.BigEndian.AppendUint32(make([]byte, size), uint32(sent)), nil)) {
 			t.Fatalf("payload %d was dropped", sent)
 		}
-		if len(o.buf) == 0 && o.queue.size() == 0 {
+		if len(o.records) == 0 && o.queue.size() == 0 {
 			direct++
 		}
 	}
@@ -62,7 +70,7 @@ func TestDirectWritesToFullSocket(t *testing.T) {
 	}
 	stopped := make(chan error, 1)
 	go func() { stopped <- o.write() }()
-	f := frameReader{r: bufio.NewReader(receiver), max: 1 << 20}
+	f := frameReader{r: bufio.NewReader(decrypted), max: 1 << 20}
 	for i := 0; i < sent; {
 		_, p, err := f.next()
 		if err != nil {

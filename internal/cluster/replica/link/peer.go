@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +20,7 @@ type peer struct {
 	id      ID
 	handler Handler
 
-	calls sync.Mutex // held during Up and Down, to keep them in order
+	calls sync.Mutex // held during Up and Down, to keep them in order, and while in or out changes
 
 	mu  sync.Mutex
 	in  *inbound
@@ -61,6 +63,7 @@ func (p *peer) attachOut(out *outbound) bool {
 
 // joinLocked calls Up once both directions are attached. p.calls must be held.
 func (p *peer) joinLocked() {
+	p.reviewLocked() // a Review may have missed the connection between its handshake and now
 	p.mu.Lock()
 	up := !p.up && p.in != nil && p.out != nil && p.in.hello.Incarnation == p.out.hello.Incarnation
 	stale := !p.up && p.in != nil && p.out != nil && !up
@@ -86,6 +89,37 @@ func (p *peer) joinLocked() {
 func (m *Mesh) Drop(id ID, reason error) {
 	if p := m.lookup(id); p != nil {
 		p.drop(nil, reason)
+	}
+}
+
+// Review closes the connections of the peers that Handler.Admit no longer accepts.
+func (m *Mesh) Review() {
+	m.mu.Lock()
+	peers, streams := slices.Collect(maps.Values(m.mu.peers)), maps.Clone(m.mu.streams)
+	m.mu.Unlock()
+	for c, peer := range streams {
+		if m.cfg.Handler.Admit(peer) != nil {
+			_ = c.Close()
+		}
+	}
+	for _, p := range peers {
+		p.calls.Lock()
+		p.reviewLocked()
+		p.calls.Unlock()
+	}
+}
+
+// reviewLocked checks each direction, because two nodes may have claimed the same ID. p.calls must be held.
+func (p *peer) reviewLocked() {
+	if in := p.in; in != nil {
+		if err := p.handler.Admit(in.hello); err != nil {
+			p.dropLocked(in, err)
+		}
+	}
+	if out := p.out; out != nil {
+		if err := p.handler.Admit(out.hello); err != nil {
+			p.dropLocked(out, err)
+		}
 	}
 }
 
@@ -160,20 +194,20 @@ func (p *peer) live() (Hello, bool) {
 	return p.in.hello, true
 }
 
-// dialed returns the address of the outbound connection, and whether it uses TLS.
-func (p *peer) dialed() (addr string, secure, ok bool) {
+// dialed returns the address of the outbound connection, and its mode.
+func (p *peer) dialed() (addr string, how mode, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.up {
-		return "", false, false
+		return "", "", false
 	}
-	return p.out.addr, overTLS(p.out.conn), true
+	return p.out.addr, p.out.conn.mode, true
 }
 
 func (p *peer) encrypted() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.up && overTLS(p.in.conn) && overTLS(p.out.conn)
+	return p.up && p.in.conn.mode != unencrypted && p.out.conn.mode != unencrypted
 }
 
 func (p *peer) silence(now time.Duration) time.Duration {
@@ -189,7 +223,7 @@ func (p *peer) silence(now time.Duration) time.Duration {
 type inbound struct {
 	m         *Mesh
 	hello     Hello // updated by the reading goroutine, under both of the peer's locks
-	conn      net.Conn
+	conn      *conn
 	frames    frameReader
 	lastFrame atomic.Int64 // time on the mesh's clock
 	up        atomic.Bool  // Up was called
@@ -199,7 +233,7 @@ type inbound struct {
 // into their payload.
 const readAhead = 16 << 10
 
-func newInbound(m *Mesh, hello Hello, c net.Conn) *inbound {
+func newInbound(m *Mesh, hello Hello, c *conn) *inbound {
 	in := &inbound{m: m, hello: hello, conn: c}
 	in.frames = frameReader{r: bufio.NewReaderSize(c, readAhead), max: m.cfg.MaxPayload}
 	in.lastFrame.Store(int64(m.cfg.Clock()))
@@ -254,7 +288,7 @@ var errHalf = errors.New("the connection in the other direction broke")
 
 // updateHello handles a changed hello from the peer.
 func (in *inbound) updateHello(p *peer, payload []byte) error {
-	_, h, err := parseBlock(payload)
+	_, h, err := in.m.openBlock(payload, in.conn, "D")
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -14,19 +15,23 @@ import (
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
-// handshakeRecord is the first byte of a TLS connection. A plain connection starts with magic, so
-// one port accepts both.
+// A mode says what the ends of a connection present in the TLS handshake. The dialer chooses it, and
+// names it as the application protocol [RFC 7301].
+type mode string
+
+const (
+	// byKey needs no configuration. TLS only encrypts, and the link handshake authenticates both ends.
+	byKey mode = "quorate-key"
+	// byCertificate also verifies the operator's certificates.
+	byCertificate mode = "quorate-certificate"
+)
+
+// handshakeRecord is the first byte of a TLS connection.
 const handshakeRecord = 0x16
 
-// maxHandshakeBytes limits how much a peer may send during the TLS handshake. It fits a long
-// certificate chain and bounds the memory used by many concurrent handshakes.
-const maxHandshakeBytes = 32 << 10
-
 var (
-	errPlainHere        = errors.New(`the peer uses TLS, but this node does not: give all nodes bind="ssl://…"`)
-	errPlainThere       = errors.New(`this node uses TLS, but the peer does not: give all nodes bind="ssl://…"`)
-	errHandshakeTooLong = fmt.Errorf("the peer sent more than %d bytes before authenticating", maxHandshakeBytes)
-	errClosedOnTLS      = errors.New("the peer closed the connection at the start of the TLS handshake; it may not support TLS")
+	errNoCertificateHere  = errors.New(`the peer uses certificates, but this node does not: give all nodes bind="ssl://…"`)
+	errNoCertificateThere = errors.New(`this node uses certificates, but the peer does not: give all nodes bind="ssl://…"`)
 )
 
 // An errTLS is a TLS failure that an operator must fix.
@@ -34,59 +39,74 @@ type errTLS struct{ error }
 
 func (e errTLS) Unwrap() error { return e.error }
 
-// limitedConn limits the bytes read from an accepted connection until the peer is authenticated.
-type limitedConn struct {
-	net.Conn
-	first []byte // bytes already read from the connection
-	left  int    // bytes that may still be read; -1 means unlimited
+// modes returns the modes in which this node dials, in the order of preference.
+func (m *Mesh) modes() []mode {
+	switch {
+	case m.cfg.TLS == nil:
+		return []mode{byKey}
+	case m.cfg.TLSOptional:
+		return []mode{byCertificate, byKey}
+	}
+	return []mode{byCertificate}
 }
 
-// Read implements net.Conn.
-func (o *limitedConn) Read(b []byte) (int, error) {
-	if len(o.first) > 0 {
-		n := copy(b, o.first)
-		o.first = o.first[n:]
-		return n, nil
+// keyConfig returns the TLS configuration for both ends of a connection in mode byKey.
+func (m *Mesh) keyConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion:                  tls.VersionTLS13,
+		NextProtos:                  []string{string(byKey)},
+		Certificates:                []tls.Certificate{m.cfg.Key.Certificate()},
+		InsecureSkipVerify:          true, // the peer signs a secret of this connection instead; see Proof
+		SessionTicketsDisabled:      true,
+		DynamicRecordSizingDisabled: true,
 	}
-	if o.left < 0 {
-		return o.Conn.Read(b)
-	}
-	if o.left == 0 {
-		return 0, errHandshakeTooLong
-	}
-	n, err := o.Conn.Read(b[:min(len(b), o.left)])
-	o.left -= n
-	return n, err
 }
 
-// accept performs the handshake on an incoming connection, over TLS if the peer starts with TLS.
-// All further data must use the returned connection.
-func (m *Mesh) accept(raw net.Conn) (c net.Conn, peer Hello, kind string, err error) {
-	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
-		return raw, Hello{}, "", err
-	}
-	first := make([]byte, 1)
-	if _, err := io.ReadFull(raw, first); err != nil {
-		return raw, Hello{}, "", err
-	}
-	if first[0] != handshakeRecord {
-		peer, kind, err = m.acceptHandshake(raw, first)
-		return raw, peer, kind, err
+// serverConfig returns the TLS configuration for the mode that a dialer has chosen.
+func (m *Mesh) serverConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if slices.Contains(hello.SupportedProtos, string(byKey)) {
+		return m.keyConfig(), nil
 	}
 	if m.cfg.TLS == nil {
-		_, _ = io.WriteString(raw, magic) // lets the peer log the reason too
-		drain(raw)
-		return raw, Hello{}, "", errPlainHere
+		_, _ = io.WriteString(hello.Conn, magic) // lets the peer log the reason too
+		return nil, errNoCertificateHere
 	}
-	below := &limitedConn{Conn: raw, first: first, left: maxHandshakeBytes}
-	secure := sslcontext.Conn{Conn: tls.Server(below, m.cfg.TLS)}
-	if err := secure.Handshake(); err != nil {
-		drain(raw)
-		return raw, Hello{}, "", explainAlert(err)
+	conf := m.cfg.TLS
+	if conf.GetConfigForClient != nil {
+		var err error
+		if conf, err = conf.GetConfigForClient(hello); err != nil {
+			return nil, err
+		}
 	}
-	below.left = -1
-	peer, kind, err = m.acceptHandshake(secure, nil)
-	return secure, peer, kind, err
+	conf = conf.Clone()
+	conf.NextProtos, conf.SessionTicketsDisabled = []string{string(byCertificate)}, true
+	return conf, nil
+}
+
+// accept performs both handshakes on an incoming connection.
+func (m *Mesh) accept(raw net.Conn) (c *conn, peer Hello, kind string, err error) {
+	c = plainConn(raw)
+	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
+		return c, Hello{}, "", err
+	}
+	c.socket.first = make([]byte, 1)
+	if _, err := io.ReadFull(raw, c.socket.first); err != nil {
+		return c, Hello{}, "", err
+	}
+	if c.socket.first[0] == handshakeRecord {
+		c.socket.left = maxHandshakeBytes
+		secure := tls.Server(c.socket, &tls.Config{GetConfigForClient: m.serverConfig})
+		if err := secure.Handshake(); err != nil {
+			drain(raw)
+			return c, Hello{}, "", explainAlert(err)
+		}
+		c.Conn, c.mode, c.socket.left = secure, byCertificate, -1
+		if secure.ConnectionState().NegotiatedProtocol == string(byKey) {
+			c.mode = byKey
+		}
+	}
+	peer, kind, err = m.acceptHandshake(c)
+	return c, peer, kind, err
 }
 
 // drain discards input until the peer closes the connection or the handshake times out. Closing
@@ -94,20 +114,29 @@ func (m *Mesh) accept(raw net.Conn) (c net.Conn, peer Hello, kind string, err er
 func drain(c net.Conn) { _, _ = io.CopyN(io.Discard, c, maxHandshakeBytes) }
 
 // secure performs the client's TLS handshake on a connection to addr.
-func (m *Mesh) secure(raw net.Conn, addr string) (net.Conn, error) {
-	c, err := sslcontext.Dial(raw, m.cfg.TLS, m.certificateName(addr))
-	header, badHeader := errors.AsType[tls.RecordHeaderError](err)
-	switch {
-	case err == nil:
-		return c, nil
-	case badHeader && string(header.RecordHeader[:]) == magic[:len(header.RecordHeader)]:
-		return nil, errTLS{errPlainThere}
-	case errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return nil, errClosedOnTLS
-	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
-		return nil, err
+func (m *Mesh) secure(c *conn, addr string, how mode) error {
+	conf, name := m.keyConfig(), ""
+	if how == byCertificate {
+		conf, name = m.cfg.TLS.Clone(), m.certificateName(addr)
+		conf.NextProtos = []string{string(byCertificate)}
 	}
-	return nil, errTLS{explainAlert(err)}
+	secure, err := sslcontext.Dial(c.socket, conf, name)
+	c.Conn, c.mode = secure.Conn, how
+	header, badHeader := errors.AsType[tls.RecordHeaderError](err)
+	answeredInPlain := badHeader && string(header.RecordHeader[:]) == magic[:len(header.RecordHeader)]
+	switch {
+	case how == byKey && (answeredInPlain || err == nil && !c.keyed()):
+		return errKeyless
+	case err == nil:
+		return nil
+	case answeredInPlain:
+		return errTLS{errNoCertificateThere}
+	case errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return errClosedOnTLS
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
+		return err
+	}
+	return errTLS{explainAlert(err)}
 }
 
 // explainAlert turns a TLS alert from the peer into an error for the operator.
@@ -130,42 +159,28 @@ func (m *Mesh) certificateName(addr string) string {
 	return host
 }
 
-// checkCertificate returns an error if the peer's certificate was issued for another name, as a
-// client certificate would be, or if TLS is required and the peer does not use it.
-func (m *Mesh) checkCertificate(c net.Conn, peer Hello) error {
-	secure, ok := c.(sslcontext.Conn)
+// checkCertificate returns an error if a dialer's certificate was issued for another name, as a
+// client certificate would be, or if it has none and this node requires one.
+func (m *Mesh) checkCertificate(c *conn, peer Hello) error {
 	switch {
-	case ok:
-		return sslcontext.Named(secure.ConnectionState().PeerCertificates[0], m.certificateName(peer.Address))
-	case m.cfg.TLS != nil && !m.cfg.TLSOptional:
-		return fmt.Errorf(`%s does not use TLS, but %s requires it: give all nodes bind="ssl://…"`, peer.Seat, m.cfg.Self().Seat)
+	case c.mode == byCertificate:
+		return sslcontext.Named(c.state().PeerCertificates[0], m.certificateName(peer.Address))
+	case !slices.Contains(m.modes(), byKey):
+		return fmt.Errorf(`%s has no certificate, but %s requires one: give all nodes bind="ssl://…"`, peer.Seat, m.cfg.Self().Seat)
 	}
 	return nil
 }
 
-// channelBinding returns keying material that ties the token proofs to this TLS connection. This
-// defeats a man in the middle even if it has valid certificates.
-func channelBinding(c net.Conn) ([]byte, error) {
-	secure, ok := c.(sslcontext.Conn)
-	if !ok {
-		return nil, nil
-	}
-	state := secure.ConnectionState()
-	return state.ExportKeyingMaterial("EXPORTER-quorate-link", nil, 32)
-}
-
-func overTLS(c net.Conn) bool {
-	_, ok := c.(sslcontext.Conn)
-	return ok
-}
-
-// logEncryption logs whether a new outbound connection is encrypted, if TLS is configured.
-func (m *Mesh) logEncryption(out *outbound, tlsErr error) {
+// logEncryption logs how a new outbound connection is protected, unless that is the default.
+// passedOver is the reason why the preferred mode has failed, or nil.
+func (m *Mesh) logEncryption(out *outbound, passedOver error) {
 	log := m.cfg.Log.With("to", out.addr, "node", out.hello.Seat)
 	switch {
-	case tlsErr != nil:
-		log.Warn("Replication connection is not encrypted", "reason", reason(tlsErr))
-	case m.cfg.TLS != nil:
-		log.Info("Replication connection is encrypted", "certificate", out.conn.(sslcontext.Conn).ConnectionState().PeerCertificates[0].Subject.String())
+	case out.conn.mode == unencrypted:
+		log.Warn("Replication connection is not encrypted", "reason", reason(passedOver))
+	case passedOver != nil:
+		log.Warn("Replication connection is encrypted, but uses no certificate", "reason", reason(passedOver))
+	case out.conn.mode == byCertificate:
+		log.Info("Replication connection is encrypted", "certificate", out.conn.state().PeerCertificates[0].Subject.String())
 	}
 }

@@ -36,10 +36,10 @@ func stores(t testing.TB, trust, own *ca.Pair, revoked ...*ca.Pair) *sslcontext.
 	return c
 }
 
-// TestTLSCombinations connects two nodes on which TLS is required, optional or off. If they cannot
+// TestTLSCombinations connects two nodes on which certificates are required, optional or off. If they cannot
 // connect, each must log the specific reason.
 func TestTLSCombinations(t *testing.T) {
-	const none, plain, encrypted = "no link", "plain", "encrypted"
+	const none, keys, certificates = "no link", "keys", "certificates"
 	type side struct {
 		tls, optional bool
 		name          string // TLSName
@@ -53,18 +53,18 @@ func TestTLSCombinations(t *testing.T) {
 		want       string
 		logA, logB string // expected in the logs of a and b
 	}{
-		"both with TLS":         {must, must, encrypted, "Replication connection is encrypted", `certificate="CN=a"`},
-		"both without":          {bare, bare, plain, "", ""},
-		"one with, one without": {must, bare, none, "b does not use TLS, but a requires it", "the peer uses TLS, but this node does not"},
-		"without, the other with": {bare, must, none, "refused by the peer: a does not use TLS, but b requires it",
-			"this node uses TLS, but the peer does not"},
-		"optional, without":      {both, bare, plain, "Replication connection is not encrypted", "the peer uses TLS, but this node does not"},
-		"both optional":          {both, both, encrypted, "Replication connection is encrypted", "Replication connection is encrypted"},
-		"optional, required":     {both, must, encrypted, "Replication connection is encrypted", "Replication connection is encrypted"},
+		"both with TLS":         {must, must, certificates, "Replication connection is encrypted", `certificate="CN=a"`},
+		"both without":          {bare, bare, keys, "", ""},
+		"one with, one without": {must, bare, none, "b has no certificate, but a requires one", "the peer uses certificates, but this node does not"},
+		"without, the other with": {bare, must, none, "refused by the peer: a has no certificate, but b requires one",
+			"this node uses certificates, but the peer does not"},
+		"optional, without":      {both, bare, keys, "Replication connection is encrypted, but uses no certificate", "the peer uses certificates, but this node does not"},
+		"both optional":          {both, both, certificates, "Replication connection is encrypted", "Replication connection is encrypted"},
+		"optional, required":     {both, must, certificates, "Replication connection is encrypted", "Replication connection is encrypted"},
 		"another host":           {must, side{tls: true, host: "c"}, none, "the certificate of CN=b is valid for c, but not for b", "the peer rejected the TLS handshake"},
-		"another host, accepted": {both, side{tls: true, optional: true, host: "c"}, plain, "the certificate of CN=b is valid for c, but not for b", "Replication connection is not encrypted"},
-		"another host, optional": {side{tls: true, optional: true, host: "c"}, must, none, "the certificate of CN=a is valid for c, but not for a; without TLS: refused", ""},
-		"a configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node", host: "node"}, encrypted,
+		"another host, accepted": {both, side{tls: true, optional: true, host: "c"}, keys, "the certificate of CN=b is valid for c, but not for b", "Replication connection is encrypted, but uses no certificate"},
+		"another host, optional": {side{tls: true, optional: true, host: "c"}, must, none, "the certificate of CN=a is valid for c, but not for a; without a certificate: refused", ""},
+		"a configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node", host: "node"}, certificates,
 			"Replication connection is encrypted", "Replication connection is encrypted"},
 		"without the configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node"}, none, "the certificate of CN=b is valid for b, but not for node", ""},
 		"another CA":                  {must, side{tls: true, stranger: true}, none, "the certificate of CN=b: x509: certificate signed by unknown authority", "the peer rejected the TLS handshake"},
@@ -94,18 +94,15 @@ func TestTLSCombinations(t *testing.T) {
 						if s.tls {
 							conf.TLS = stores(t, root, pairs[host], revoked...).Mutual()
 						}
-						conf.TLSName, conf.TLSOptional = s.name, s.optional
+						conf.Token, conf.TLSName, conf.TLSOptional = "", s.name, s.optional
 					}, peer)
 				}
 				a, b := begin("a", 1, c.a, "b:1"), begin("b", 2, c.b, "a:1")
 				time.Sleep(10 * time.Second)
 				for m, peer := range map[*member]ID{a: 2, b: 1} {
 					got := none
-					if len(m.Peers()) == 1 {
-						got = plain
-					}
-					if m.Encrypted(peer) {
-						got = encrypted
+					if p := m.Peers(); len(p) == 1 && m.Encrypted(peer) {
+						got = map[bool]string{false: keys, true: certificates}[p[0].Proof.Approved]
 					}
 					if got != c.want {
 						t.Errorf("%s: %s, want %s\n%s", m.hello.Seat, got, c.want, m.lines.all())
@@ -139,7 +136,7 @@ func TestExpired(t *testing.T) {
 	})
 }
 
-// A stream is encrypted if its link is.
+// A stream uses certificates if its link does.
 func TestStreamsOverTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, root := memnet.New(1), ca.New(t, "root")
@@ -150,8 +147,8 @@ func TestStreamsOverTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !overTLS(c) {
-			t.Error("the stream is not encrypted")
+		if c.(*conn).mode != byCertificate {
+			t.Error("the stream uses no certificates")
 		}
 		if _, err := c.Write(make([]byte, 1<<20)); err != nil {
 			t.Error(err)

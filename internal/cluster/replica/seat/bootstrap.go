@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // A Participant describes a node that may take part in a bootstrap.
@@ -14,6 +16,7 @@ type Participant struct {
 	ID          uint64
 	Address     string
 	Incarnation uint64
+	Key         nodekey.Public
 	Empty       bool   // the node has no store
 	Founded     bool   // the node belongs to a cluster
 	Replicas    int    // its configured number of voters; 0 if unknown
@@ -31,6 +34,8 @@ type Founding struct {
 	Record   bool          // an external cluster record already exists
 	Waited   time.Duration // time since a quorum of empty nodes was first seen
 	Cluster  [16]byte      // random ID for the new cluster
+	Secret   [32]byte      // random secret for the new cluster; zero if the table will be published
+	Now      time.Time
 	Vacant   func() uint64 // returns random IDs for vacant seats
 }
 
@@ -139,7 +144,7 @@ func quorum(replicas int) int { return replicas/2 + 1 }
 // newTable gives each of members a seat. The remaining seats are vacant. They take their names from
 // missing, and then vacant-1, vacant-2 and so on.
 func newTable(f Founding, members []Participant, missing []string) *Table {
-	t := &Table{Cluster: f.Cluster, Replicas: f.Replicas, Version: 1}
+	t := &Table{Cluster: f.Cluster, Replicas: f.Replicas, Version: 1, Trust: foundersTrust(f, members)}
 	for _, p := range members {
 		t.Seats = append(t.Seats, Member{Name: p.Seat, ID: p.ID, Address: p.Address, Incarnation: p.Incarnation})
 	}

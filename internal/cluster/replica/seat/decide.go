@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // A View is the leader's view of the cluster, the input of Decide.
@@ -21,6 +23,11 @@ type View struct {
 	Ordered  []string                      // names of disconnected members that an operator has allowed any node to replace
 	Surplus  time.Duration                 // downtime after which a spare node replaces a member; ≤ 0 means never
 	Changing bool                          // a membership change is in progress
+
+	Applicants []Peer                  // nodes that were refused because their keys are unknown
+	Approvals  map[nodekey.Public]bool // keys that an operator has approved (true) or no longer approves
+	Secret     [32]byte                // random; used if the table has no secret
+	Now        time.Time
 }
 
 // A Peer is a connected node.
@@ -29,6 +36,7 @@ type Peer struct {
 	Seat        string // the member name that the node was started with
 	Address     string
 	Incarnation uint64
+	Key         nodekey.Public
 	Member      bool // the node reports that it belongs to this cluster
 	Empty       bool // the node has no store
 	Replicas    int  // its configured number of voters; 0 if unknown
@@ -43,7 +51,7 @@ type Kind uint8
 // AddLearner and DropLearner change the Learner of one seat. Swap is the joint change that promotes
 // that learner and removes the old member. AddNewcomer and DropNewcomer change the learners for
 // seats that do not exist yet. Resize is the joint change that adds or removes seats. Rename
-// records a member's new name or address.
+// records a member's new name or address. Repin changes the keys that the cluster admits.
 //
 // Refuse and Wait change nothing. They explain to an operator why a node is not added, and why the
 // number of seats differs from the configuration.
@@ -57,12 +65,13 @@ const (
 	DropNewcomer
 	Resize
 	Rename
+	Repin
 	Wait
 )
 
 func (k Kind) String() string {
 	return [...]string{"none", "add learner", "swap", "drop learner", "refuse",
-		"add newcomer", "drop newcomer", "resize", "rename", "wait"}[k]
+		"add newcomer", "drop newcomer", "resize", "rename", "keys", "wait"}[k]
 }
 
 // An Action is the next membership change to propose.
@@ -72,6 +81,7 @@ type Action struct {
 	Peer  Peer     // the node that is added, promoted or refused
 	Old   uint64   // the node that Swap, DropLearner or DropNewcomer removes
 	Seats []Member // all seats after a Resize or Rename
+	Trust Trust    // after a Repin, without the new vouchers
 	Held  bool     // with Wait: only View.Hold prevents the change
 	Why   string
 }
@@ -85,6 +95,9 @@ const learnerTimeout = time.Minute
 func Decide(t *Table, v View) Action {
 	if v.Changing || t == nil {
 		return Action{}
+	}
+	if a := pin(t, v); a.Kind != None {
+		return a
 	}
 	for i := range t.Seats {
 		if s := &t.Seats[i]; s.Learner != 0 {

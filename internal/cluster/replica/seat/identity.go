@@ -44,6 +44,12 @@ func NewCluster() (c [16]byte) {
 	return c
 }
 
+// NewSecret returns a random secret for a cluster.
+func NewSecret() (s [32]byte) {
+	_, _ = rand.Read(s[:]) // never fails [crypto/rand]
+	return s
+}
+
 // NewID returns a random non-zero node ID.
 func NewID() uint64 {
 	var b [8]byte

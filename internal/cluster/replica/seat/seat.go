@@ -25,6 +25,7 @@ type Table struct {
 	Replicas int
 	Seats    []Member // exactly Replicas elements
 	Version  uint64   // increases with each change
+	Trust    *Trust   // nil if the cluster admits every node; see upgrade.go
 }
 
 // A Member is one voter position, called a seat, and the node that holds it.
@@ -70,11 +71,12 @@ func (t *Table) names() []string {
 
 // An encoded table contains: magic (4 bytes), format version (1), cluster ID (16), table version,
 // replicas and number of seats. For each seat follow name, ID, flags (bit 0: vacant), address,
-// incarnation and learner. It ends with a little-endian CRC-32C of the preceding bytes (4). Numbers
-// are uvarints, and strings have a uvarint length.
+// incarnation and learner. Version 2 continues with the Trust. The table ends with a little-endian
+// CRC-32C of the preceding bytes (4). Numbers are uvarints, and strings have a uvarint length.
 const (
 	tableMagic   = "QTBL"
 	tableVersion = 1
+	trustVersion = 2
 	maxReplicas  = 99
 )
 
@@ -86,7 +88,11 @@ var ErrTable = errors.New("malformed member table")
 // Append appends the table's encoding.
 func (t *Table) Append(b []byte) []byte {
 	at := len(b)
-	b = append(append(b, tableMagic...), tableVersion)
+	version := byte(tableVersion)
+	if t.Trust != nil {
+		version = trustVersion
+	}
+	b = append(append(b, tableMagic...), version)
 	b = append(b, t.Cluster[:]...)
 	b = binary.AppendUvarint(b, t.Version)
 	b = binary.AppendUvarint(b, uint64(t.Replicas))
@@ -101,6 +107,9 @@ func (t *Table) Append(b []byte) []byte {
 		b = appendText(append(b, flags), s.Address)
 		b = binary.AppendUvarint(b, s.Incarnation)
 		b = binary.AppendUvarint(b, s.Learner)
+	}
+	if t.Trust != nil {
+		b = t.Trust.append(b)
 	}
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[at:], castagnoli))
 }
@@ -145,8 +154,8 @@ func Decode(b []byte) (*Table, error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return nil, fmt.Errorf("%w: wrong checksum", ErrTable)
 	}
-	if body[4] != tableVersion {
-		return nil, fmt.Errorf("%w: version %d, but this release supports version %d", ErrTable, body[4], tableVersion)
+	if body[4] != tableVersion && body[4] != trustVersion {
+		return nil, fmt.Errorf("%w: version %d, but this release supports up to version %d", ErrTable, body[4], trustVersion)
 	}
 	t := &Table{Cluster: [16]byte(body[5:21])}
 	r := varint.Reader{B: body[fixed:]}
@@ -159,6 +168,9 @@ func Decode(b []byte) (*Table, error) {
 	for range seats {
 		s := Member{Name: r.Text(), ID: r.Uvarint(), Vacant: readFlag(&r), Address: r.Text(), Incarnation: r.Uvarint(), Learner: r.Uvarint()}
 		t.Seats = append(t.Seats, s)
+	}
+	if body[4] == trustVersion {
+		t.Trust = readTrust(&r)
 	}
 	if r.Bad || len(r.B) != 0 {
 		return nil, fmt.Errorf("%w: truncated or too long", ErrTable)

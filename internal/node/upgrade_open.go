@@ -4,16 +4,58 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 )
 
-// Without a securityToken, any host can pose as a member, and so read and write the log. Forwarded
-// requests must not also give it a node's configuration, files or paths.
+// A cluster from release 0.4 is open until all its members have been upgraded. Without a securityToken,
+// any host can then pose as a member, and so read and write the log. It must not also get a node's
+// configuration, files or paths, or vouch for users as an edge.
+
+// isOpen reports whether any host can connect to this node as a peer.
+func (n *Node) isOpen() bool { return n.cfg.Store.SecurityToken == "" && !n.replica.HasPins() }
+
+// unlessOpen restricts a stream to the time when the cluster is closed.
+func (n *Node) unlessOpen(serve replica.StreamHandler) replica.StreamHandler {
+	return func(member string, conn net.Conn) {
+		if !n.isOpen() {
+			serve(member, conn)
+		}
+	}
+}
+
+// restrictedWhileOpen applies tokenless to h as long as the cluster is open.
+func (n *Node) restrictedWhileOpen(h http.Handler) http.Handler {
+	restricted := tokenless(func() string { return n.replica.Status().Seat }, h)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if n.isOpen() {
+			restricted.ServeHTTP(w, r)
+		} else {
+			h.ServeHTTP(w, r)
+		}
+	})
+}
+
+// openClusterNotes names the members that keep the cluster from pinning its keys.
+func (n *Node) openClusterNotes(st *replica.Status) []string {
+	var waiting []string
+	for _, m := range members(*st) {
+		upgraded := func(p replica.PeerStatus) bool { return p.Up && p.Seat == m.Seat && !p.Key.IsZero() }
+		if m.Seat != st.Seat && !m.Vacant && !slices.ContainsFunc(st.Peers, upgraded) {
+			waiting = append(waiting, m.Seat)
+		}
+	}
+	if waiting == nil {
+		return nil
+	}
+	return []string{"the cluster pins its members' keys and requires encrypted replication once these members are upgraded and running: " + strings.Join(waiting, ", ")}
+}
 
 // tokenlessPaths begin the routes that concern only messages, clients and membership.
 var tokenlessPaths = strings.Fields(`/members
@@ -34,7 +76,7 @@ func tokenless(self func() string, h http.Handler) http.Handler {
 		default:
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(http.StatusForbidden)
-			text := fmt.Sprintf("%.100q is forwarded only in a cluster with a securityToken: set one on all nodes, or use the console or the commands on the machine of %s", path, self())
+			text := fmt.Sprintf("%.100q is forwarded only when all nodes have been upgraded: use the console or the commands on the machine of %s", path, self())
 			_ = json.NewEncoder(w).Encode(api.Problem{Error: text}) // the other node reports a broken stream
 		}
 	})
@@ -91,7 +133,7 @@ func redactOverview(o *api.Overview) {
 	}
 }
 
-const hiddenText = "[hidden: no securityToken]"
+const hiddenText = "[hidden until the upgrade is complete]"
 
 // hidePaths replaces the paths and URLs in a diagnostic text.
 func hidePaths(text *string) {

@@ -1,0 +1,61 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/internal/security/nodekey"
+	"github.com/quorate/quorate/internal/storage/disk"
+)
+
+// KeyDir is the suffix of the directory beside a store that keeps the node's key.
+//
+// The key outlives the store there, so a node whose store was moved away joins again without an
+// approval. The store has a copy, because it may be all that outlives a container or moves to
+// another machine. Snapshots and backups have neither.
+const KeyDir = ".key"
+
+// openKey loads or creates this node's key, and writes the copies that are missing or damaged.
+func (n *Node) openKey() error {
+	beside := &Node{cfg: Config{Dir: n.cfg.Dir + KeyDir}, fs: n.fs}
+	inside, err := n.readSeed()
+	if err != nil && !errors.Is(err, errDamaged) {
+		return err
+	}
+	outside, _ := beside.readSeed() // an unreadable copy is written again below
+	switch {
+	case inside != nil:
+		n.seed = *inside
+	case outside != nil:
+		n.seed = *outside
+	default:
+		n.seed = nodekey.NewSeed()
+	}
+	n.key = nodekey.New(n.seed)
+	if outside == nil {
+		if err := errors.Join(disk.MakeDir(n.fs, beside.cfg.Dir, 0o700), beside.writeMeta(fileKey, n.seed[:])); err != nil {
+			n.log.Info("This node keeps its key only in the store directory, so a new store gets a new key", "error", err)
+		}
+	}
+	if inside == nil {
+		return n.saveKey()
+	}
+	return nil
+}
+
+func (n *Node) saveKey() error { return n.writeMeta(fileKey, n.seed[:]) }
+
+// readSeed returns the content of the key file, or nil if there is none.
+func (n *Node) readSeed() (*nodekey.Seed, error) {
+	b, err := n.readMeta(fileKey)
+	if b == nil {
+		return nil, err
+	}
+	if len(b) != len(nodekey.Seed{}) {
+		return nil, fmt.Errorf("read %s: %w", fileKey, errDamaged)
+	}
+	return (*nodekey.Seed)(b), nil
+}
+
+// Key returns this node's key.
+func (n *Node) Key() *nodekey.Key { return n.key }
