@@ -68,6 +68,10 @@ type Status struct {
 	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
 	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
 
+	Key          string      `json:"key,omitempty"`          // fingerprint of this node's key
+	Applicants   []Applicant `json:"applicants,omitempty"`   // nodes that this node refuses until their keys are approved
+	ApprovedKeys []string    `json:"approvedKeys,omitempty"` // admitted keys that no member has, such as those of spare nodes
+
 	Damage    Damage    `json:"damage,omitzero"`
 	Integrity Integrity `json:"integrity,omitzero"`
 
@@ -76,6 +80,13 @@ type Status struct {
 	ResumedEdges []string  `json:"resumedEdges,omitempty"` // on the master: the members whose client connections it has taken over
 
 	ConfigMismatches []ConfigMismatch `json:"configMismatches,omitempty"` // connected nodes whose configurations differ from this node's
+}
+
+// An Applicant is a node that asks to join the cluster. It has chosen its name and address itself.
+type Applicant struct {
+	Seat    string `json:"seat"`
+	Address string `json:"address"`
+	Key     string `json:"key"`
 }
 
 // A Site describes the primary cluster that a standby site replicates from.
@@ -102,6 +113,7 @@ type Failover struct {
 type Member struct {
 	Seat      string `json:"seat"`                 // the member's name
 	Address   string `json:"address,omitempty"`    // replication address
+	Key       string `json:"key,omitempty"`        // fingerprint of the member's pinned key
 	Role      Role   `json:"role,omitempty"`       // as reported by the member; empty if it is unreachable
 	Up        bool   `json:"up"`                   // the replication connections are up
 	Encrypted bool   `json:"encrypted,omitempty"`  // the replication connections use TLS

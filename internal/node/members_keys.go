@@ -47,11 +47,24 @@ func (n *Node) approveKey(ctx context.Context, fingerprint string, approved bool
 
 // addKeys adds the fingerprints to s, and a note for each node that waits for an approval.
 func (n *Node) addKeys(s *console.Status, st *replica.Status) {
+	s.Key = st.Key.String()
 	for _, a := range st.Applicants {
+		s.Applicants = append(s.Applicants, console.Applicant{Seat: a.Seat, Address: a.Address, Key: a.Key.String()})
 		s.Notes = append(s.Notes, fmt.Sprintf("%.100q is waiting to join the cluster. If quorate cluster status on that node shows the same key, run: quorate cluster approve %s", a.Seat, a.Key))
 	}
 	if st.Table == nil || st.Table.Trust == nil {
 		s.Notes = append(s.Notes, n.openClusterNotes(st)...)
+		return
+	}
+	for i := range s.Members {
+		if m := st.Table.Named(s.Members[i].Seat); m != nil && !st.Table.Trust.KeyOf(m.ID).IsZero() {
+			s.Members[i].Key = st.Table.Trust.KeyOf(m.ID).String()
+		}
+	}
+	for _, p := range st.Table.Trust.Pins {
+		if p.Node == 0 {
+			s.ApprovedKeys = append(s.ApprovedKeys, p.Key.String())
+		}
 	}
 }
 
