@@ -113,8 +113,9 @@ func TestChartUpgradeKeepsRestrictions(t *testing.T) {
 		{"users.ann=a,usersSecret=own", "users.ann=a", "usersSecret"},
 		{"users.ann=a,usersSecret=own", "usersSecret=own", ""},
 		{"replicas=3", "users.ann=a", ""},
-		{"broker=<authorizationPlugin/>", "broker=<authorizationPlugin/>,env.QUORATE_CONFIG=", "authorizationPlugin"},
-		{"broker=<storeUsage/>", "broker=<storeUsage/>," + ownFile, "storeUsage"},
+		{"replicas=3", "generateUsers=false", "client logins"},
+		{"broker=<authorizationPlugin/>,generateUsers=false", "broker=<authorizationPlugin/>,env.QUORATE_CONFIG=", "authorizationPlugin"},
+		{"broker=<storeUsage/>,generateUsers=false", "broker=<storeUsage/>," + ownFile, "storeUsage"},
 		{"service.annotations.internal=true", "replicas=3", "service.annotations.internal"},
 		{"service.annotations.internal=true", "service.annotations.internal=false", "service.annotations.internal"},
 		{"env.QUORATE_CONSOLE=127.0.0.1:8161", "replicas=3", "env.QUORATE_CONSOLE"},
@@ -144,6 +145,45 @@ func TestChartUpgradeKeepsRestrictions(t *testing.T) {
 	k.helm.expect(0, "Users: ann, bob\n", "install", "mq", chartDir, "--set", "users.ann=a,users.bob=b")
 	k.kubectl.run("annotate", "service/mq-quorate", "internal=true") // Helm keeps an annotation that it did not set
 	k.helm.expect(0, "Users: ann\n", "upgrade", "mq", chartDir, "--set", "users.ann=a")
+}
+
+// A new release has logins, and no upgrade changes who can log in unless its values say so.
+func TestChartGeneratesUsers(t *testing.T) {
+	k := startKubernetes(t, hosts.New(t, 1).Bridge)
+	secret := func(name, key string) string {
+		var s struct{ Data map[string][]byte }
+		k.get(&s, "secret", name)
+		return string(s.Data[key])
+	}
+	requiresLogins := func(release string) bool {
+		return strings.Contains(k.kubectl.run("get", "configmap", release+"-quorate", "-o", "yaml"), "<jaasAuthenticationPlugin")
+	}
+	k.helm.expect(0, "get secret new-quorate-logins", "install", "new", chartDir)
+	app := "app=" + secret("new-quorate-logins", "app") + "\n"
+	for _, values := range []string{"replicas=3", "users.ann=a,groups.admins[0]=ann", "replicas=3"} {
+		k.helm.run("upgrade", "new", chartDir, "--set", values)
+		users, groups := secret("new-quorate-users", "users.properties"), secret("new-quorate-users", "groups.properties")
+		if len(app) < 32 || !strings.Contains(users, app) || !requiresLogins("new") {
+			t.Errorf("after an upgrade with %s, the users are %q, want %q", values, users, app)
+		}
+		if !strings.Contains(groups, "admin\nmonitors=monitor") || strings.Contains(groups, "app") {
+			t.Errorf("after an upgrade with %s, the groups are %q", values, groups)
+		}
+	}
+
+	k.helm.run("install", "old", chartDir, "--set", "generateUsers=false") // has the objects of release 0.4
+	if k.helm.run("upgrade", "old", chartDir, "--reset-values"); requiresLogins("old") {
+		t.Error("an upgrade has locked the clients out")
+	}
+	if k.helm.run("upgrade", "old", chartDir, "--set", "generateUsers=true"); !requiresLogins("old") {
+		t.Error("generateUsers=true has no effect")
+	}
+
+	k.helm.run("install", "token", chartDir, "--set", "securityToken=a")
+	argo := k.helm.with("template", "mq", chartDir, "--set")
+	argo.expect(1, "cannot keep generated passwords", "securityToken=a")
+	argo.run("securityToken=a,generateUsers=false")
+	argo.expect(0, "key: monitor-user", "serviceMonitor.enabled=true")
 }
 
 // TestChartGrowsVolumes runs the command that a refused upgrade prints. The release also has values

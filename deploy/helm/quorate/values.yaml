@@ -28,8 +28,12 @@ brokerName: ""
 # With Argo CD you must set it here.
 securityToken: ""
 
-# Users and groups, as in ActiveMQ's property files. Without users, every client that can reach a port has full access, and the
-# console accepts admin/admin from loopback, which includes port forwarding.
+# Whether the chart generates the users app, admin and monitor, whose passwords are in the Secret NAME-logins. Upgrades keep them.
+# auto: a new release without users gets them, and an existing release stays as it is. With false and no other users, every
+# client that can reach a port has full access. usersSecret, or logins in broker or env, replace the generated users.
+generateUsers: auto
+
+# Users and groups, as in ActiveMQ's property files. A user replaces a generated user of the same name.
 # `quorate password hash` prints a hash that you can use instead of a password.
 # As in those files, double each backslash, and put a backslash before a space, : or = in a name.
 users: {} # ann: "$2a$10$…"
@@ -71,7 +75,7 @@ antiAffinity: required
 serviceMonitor:
   enabled: false
   interval: 15s
-  basicAuthSecret: "" # name of a Secret with the keys username and password
+  basicAuthSecret: "" # name of a Secret with the keys username and password; defaults to the generated user monitor
 
 nodeSelector: {}
 tolerations: []

@@ -76,7 +76,7 @@ quorate.checkKept refuses an upgrade that would open a cluster, hide its store o
 {{- $old := dict "broker" $xml "env" $env "service" (lookup "v1" "Service" $.Release.Namespace $name).metadata }}
 {{- $lost := get $recorded "quorate/restrictions" | default (include "quorate.restrictions" $old) | fromJsonArray }}
 {{- $lost = concat $lost (include "quorate.limits" $old | fromJsonArray) }}
-{{- range concat (include "quorate.restrictions" $.Values | fromJsonArray) (include "quorate.limits" $.Values | fromJsonArray) }}{{ $lost = without $lost . }}{{ end }}
+{{- range concat (include "quorate.clusterRestrictions" $ | fromJsonArray) (include "quorate.limits" $.Values | fromJsonArray) }}{{ $lost = without $lost . }}{{ end }}
 {{- if and $store (ne $store (include "quorate.store" $.Values.env)) }}{{ $lost = append $lost (print "store directory " $store) }}{{ end }}
 {{- /* If the chart's own Secret does not exist, the current logins come from usersSecret. */}}
 {{- if and $.Values.users (not $.Values.usersSecret) (contains `<jaasAuthenticationPlugin configuration="activemq"/>` $xml) (not (lookup "v1" "Secret" $.Release.Namespace (include "quorate.users" $))) }}{{ $lost = append $lost "usersSecret" }}{{ end }}

@@ -34,8 +34,37 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 {{- end }}
 
+{{- /*
+Not empty if the chart generates users. A release keeps the choice of its installation, so an upgrade locks no client out.
+*/}}
+{{- define "quorate.generatesUsers" -}}
+{{- $mode := toString .Values.generateUsers }}
+{{- $otherLogins := has "client logins" (include "quorate.restrictions" (omit .Values "users") | fromJsonArray) }}
+{{- if or $otherLogins (include "quorate.replacesConfig" .Values.env) (eq $mode "false") }}
+{{- else if or (eq $mode "true") (lookup "v1" "Secret" .Release.Namespace (include "quorate.logins" .)) }}true
+{{- else if and .Release.IsInstall (not .Values.users) }}
+{{- /* Argo CD renders every sync as an installation, and without access to Kubernetes. It needs securityToken. */}}
+{{- $ownToken := or .Values.securityToken (.Values.env | default dict).QUORATE_SECURITY_TOKEN }}
+{{- if and $ownToken (not (lookup "apps/v1" "StatefulSet" .Release.Namespace "")) }}
+{{- fail "without access to Kubernetes, as in Argo CD, the chart cannot keep generated passwords: set users or usersSecret. To accept clients without a login, set generateUsers to false" }}
+{{- end }}true
+{{- end }}
+{{- end }}
+
+{{- /* The name of the Secret with the generated passwords. */}}
+{{- define "quorate.logins" -}}
+{{- include "quorate.releaseName" . }}-logins
+{{- end }}
+
+{{- /* The restrictions of one cluster, including its generated users. */}}
+{{- define "quorate.clusterRestrictions" -}}
+{{- $found := include "quorate.restrictions" .Values | fromJsonArray }}
+{{- if include "quorate.generatesUsers" . }}{{ $found = concat $found (list "client logins" "console logins") }}{{ end }}
+{{- $found | uniq | toJson }}
+{{- end }}
+
 {{- define "quorate.users" -}}
-{{- if .Values.usersSecret }}{{ .Values.usersSecret }}{{ else if .Values.users }}{{ include "quorate.releaseName" . }}-users{{ end }}
+{{- if .Values.usersSecret }}{{ .Values.usersSecret }}{{ else if or .Values.users (include "quorate.generatesUsers" .) }}{{ include "quorate.releaseName" . }}-users{{ end }}
 {{- end }}
 
 {{- /* The environment of a node. An entry of the value env replaces the variable of the same name. */}}

@@ -7,7 +7,7 @@ metadata:
   annotations:
     {{- /* quorate.checkKept compares these annotations. */}}
     quorate/env: "{{ range $k, $v := .Values.env }}{{ if include "quorate.text" $v }} {{ $k }}={{ end }}{{ end }}"
-    quorate/restrictions: {{ include "quorate.restrictions" .Values | quote }}
+    quorate/restrictions: {{ include "quorate.clusterRestrictions" . | quote }}
     quorate/store: {{ include "quorate.store" .Values.env | quote }}
 data:
   activemq.xml: |

@@ -26,6 +26,12 @@ spec:
       basicAuth:
         username: {name: {{ quote . }}, key: username}
         password: {name: {{ quote . }}, key: password}
+      {{- else }}
+      {{- if include "quorate.generatesUsers" . }}
+      basicAuth:
+        username: {name: {{ include "quorate.logins" . }}, key: monitor-user}
+        password: {name: {{ include "quorate.logins" . }}, key: monitor}
+      {{- end }}
       {{- end }}
 {{- end }}
 {{ end }}
