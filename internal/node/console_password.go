@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -24,7 +25,7 @@ import (
 //
 //	POST /password/show     returns a console.Login
 //	POST /password/reset    returns a new console.Login
-//	GET  /members/password  returns this node's password.Secret, if the cluster has its hash
+//	GET  /members/password  returns this node's password, if the cluster has its hash
 //	PUT  /members/password  makes the master merge a password.Record into the cluster's
 const memberPasswordPath = "/members/password"
 
@@ -34,7 +35,6 @@ const passwordRecord = "console-password"
 const (
 	publishTimeout  = 10 * time.Second // longer than an election
 	publishInterval = time.Second
-	maxPasswordBody = 4 << 10
 )
 
 var errNoRecords = errors.New("this node has not joined a cluster yet, or a member still runs an earlier release")
@@ -46,33 +46,33 @@ func (n *Node) storesRecords() bool { return n.store != nil && n.store.Level() >
 type generatedLogin struct {
 	n *Node
 
-	command sync.Mutex // held during a show or a reset
+	saving  sync.Mutex // held from reading the file until its successor is in use
 	merging sync.Mutex // held from reading the cluster's record until its successor is applied
 
 	mu struct {
 		sync.Mutex
-		own password.Secret
+		file password.File
 	}
 }
 
 func (g *generatedLogin) load() {
-	own, err := password.Load(g.n.cfg.DataDir)
+	file, err := password.Load(g.n.cfg.DataDir)
 	if err != nil {
 		g.n.log.Warn("Cannot read this node's copy of the generated console password: quorate password show replaces it", "error", err)
 	}
-	g.use(own)
+	g.use(file)
 }
 
-func (g *generatedLogin) own() password.Secret {
+func (g *generatedLogin) file() password.File {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.mu.own
+	return g.mu.file
 }
 
-func (g *generatedLogin) use(s password.Secret) {
+func (g *generatedLogin) use(file password.File) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.mu.own = s
+	g.mu.file = file
 }
 
 // published returns the cluster's record. A standby node has none.
@@ -88,38 +88,61 @@ func (g *generatedLogin) published() password.Record {
 }
 
 // valid returns the passwords that this node accepts.
-func (g *generatedLogin) valid() password.Record { return g.published().Merge(g.own().Record()) }
+func (g *generatedLogin) valid() password.Record { return g.published().Merge(g.file().Known) }
 
 func (g *generatedLogin) accepts(text string) bool { return g.valid().Accepts(text) }
 
 // unpublished reports whether this node has a valid password that the cluster lacks.
-func (g *generatedLogin) unpublished() bool {
-	own := g.own().Password
-	return own != "" && g.accepts(own) && !g.published().Accepts(own)
+func (g *generatedLogin) unpublished() bool { return !g.valid().Equal(g.published()) }
+
+// update merges the cluster's record into this node's file, and then applies change. A full disk must not close the
+// console, so the result is used even if it cannot be saved.
+func (g *generatedLogin) update(change func(*password.File)) password.File {
+	g.saving.Lock()
+	defer g.saving.Unlock()
+	old := g.file()
+	next := old
+	if g.n.replica != nil {
+		if table := g.n.replica.Status().Table; table != nil {
+			next.Cluster = seat.Family(table.Cluster)
+		}
+	}
+	if old.Cluster != 0 && next.Cluster != old.Cluster { // a reused data directory must not open another cluster
+		next = password.File{Cluster: next.Cluster}
+	}
+	next.Known = next.Known.Merge(g.published())
+	change(&next)
+	unchanged := next.Password == old.Password && next.Known.Equal(old.Known)
+	if unchanged && (next.Cluster == old.Cluster || len(next.Known.Hashes) == 0) {
+		return old
+	}
+	if err := next.Save(g.n.cfg.DataDir); err != nil {
+		g.n.log.Warn("Cannot save the generated console password: after a restart, this node may print another one", "error", err)
+	}
+	g.use(next)
+	return next
 }
+
+// refresh is update without a change.
+func (g *generatedLogin) refresh() password.File { return g.update(func(*password.File) {}) }
 
 // mount adds the routes to a management socket.
 func (g *generatedLogin) mount(s *console.Server) {
 	s.Mount("POST /password/show", g.commandHandler("password-show", g.current))
-	s.Mount("POST /password/reset", g.commandHandler("password-reset", func(context.Context) password.Secret {
-		return g.valid().Replacement(g.n.env.Now())
-	}))
+	s.Mount("POST /password/reset", g.commandHandler("password-reset", g.reset))
 	s.Mount("GET "+memberPasswordPath, http.HandlerFunc(g.serveCopy))
 	s.Mount("PUT "+memberPasswordPath, http.HandlerFunc(g.serveMerge))
 }
 
-// commandHandler returns a handler that makes the result of choose this node's password, and publishes it.
-func (g *generatedLogin) commandHandler(action string, choose func(context.Context) password.Secret) http.HandlerFunc {
+// commandHandler returns a handler that publishes the result of choose, and responds with it.
+func (g *generatedLogin) commandHandler(action string, choose func(context.Context) string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		g.command.Lock()
-		defer g.command.Unlock()
+		login := console.Login{User: web.GeneratedUser}
 		var unpublished error
-		for settled := false; !settled; {
-			g.keep(choose(r.Context()))
+		for !g.accepts(login.Password) { // repeats if this node learns of a later reset
+			login.Password = choose(r.Context())
 			unpublished = g.publish(r.Context())
-			settled = g.accepts(g.own().Password) // otherwise this node has just learned of a later reset
 		}
-		login := console.Login{User: web.GeneratedUser, Password: g.own().Password}
 		if unpublished != nil {
 			login.Unpublished = unpublished.Error()
 		}
@@ -129,35 +152,42 @@ func (g *generatedLogin) commandHandler(action string, choose func(context.Conte
 	}
 }
 
-// keep makes s this node's password. A full disk must not close the console, so s is used even if it cannot be saved.
-func (g *generatedLogin) keep(s password.Secret) {
-	if s == g.own() {
-		return
+// current returns this node's password, or else that of another member, or else a new one.
+func (g *generatedLogin) current(ctx context.Context) string {
+	if file := g.refresh(); file.Known.Accepts(file.Password) {
+		return file.Password
 	}
-	if err := s.Save(g.n.cfg.DataDir); err != nil {
-		g.n.log.Warn("Cannot save the generated console password: after a restart, this node may print another one", "error", err)
-	}
-	g.use(s)
+	copied := g.copyOfMember(ctx)
+	return g.update(func(file *password.File) {
+		switch {
+		case file.Known.Accepts(file.Password): // set by a concurrent command
+		case file.Known.Accepts(copied):
+			file.Password = copied
+		default:
+			file.Password, file.Known = file.Known.Another()
+		}
+	}).Password
 }
 
-// current returns this node's password, or else that of another member, or else a new one.
-func (g *generatedLogin) current(ctx context.Context) password.Secret {
-	if own := g.own(); g.accepts(own.Password) {
-		return own
+func (g *generatedLogin) reset(context.Context) string {
+	return g.update(func(file *password.File) { file.Password, file.Known = file.Known.Replacement(g.n.env.Now()) }).Password
+}
+
+// copyOfMember returns a valid password that another member has, or "".
+func (g *generatedLogin) copyOfMember(ctx context.Context) string {
+	if len(g.published().Hashes) == 0 {
+		return ""
 	}
-	published := g.published()
-	if len(published.Hashes) > 0 {
-		for _, m := range members(g.n.replica.Status()) {
-			var theirs password.Secret
-			if m.Up && g.ask(ctx, m.Seat, http.MethodGet, nil, &theirs) == nil && published.Accepts(theirs.Password) {
-				return theirs
-			}
+	for _, m := range members(g.n.replica.Status()) {
+		var theirs string
+		if m.Up && g.ask(ctx, m.Seat, http.MethodGet, nil, &theirs) == nil && g.accepts(theirs) {
+			return theirs
 		}
 	}
-	return published.Another()
+	return ""
 }
 
-// publish adds this node's password to the cluster's record, and waits until this node has applied that change.
+// publish adds this node's passwords to the cluster's record, and waits until this node has applied that change.
 func (g *generatedLogin) publish(ctx context.Context) error {
 	if g.n.store == nil || !g.unpublished() {
 		return nil
@@ -167,7 +197,7 @@ func (g *generatedLogin) publish(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(publishTimeout))
 	defer cancel()
-	own := g.own().Record()
+	own := g.refresh().Known
 	err := g.ask(ctx, forward.Master, http.MethodPut, own, new(struct{}))
 	if errors.Is(err, errThisNode) {
 		err = g.merge(ctx, own)
@@ -178,9 +208,10 @@ func (g *generatedLogin) publish(ctx context.Context) error {
 	return err
 }
 
-// publishLater publishes a password that was generated while the cluster could not store it.
-func (g *generatedLogin) publishLater(ctx context.Context) error {
+// keepCurrent copies the cluster's record to the file, and publishes a password that the cluster could not store before.
+func (g *generatedLogin) keepCurrent(ctx context.Context) error {
 	for timing.Sleep(ctx, publishInterval) == nil {
+		g.refresh()
 		if err := g.publish(ctx); err != nil {
 			g.n.log.Debug("The other nodes do not accept the generated console password yet", "error", err)
 		}
@@ -214,7 +245,7 @@ func (g *generatedLogin) ask(ctx context.Context, member, method string, in, out
 		return err
 	}
 	defer response.Body.Close()
-	answer := json.NewDecoder(io.LimitReader(response.Body, maxPasswordBody))
+	answer := json.NewDecoder(io.LimitReader(response.Body, store.MaxRecord))
 	if response.StatusCode == http.StatusOK {
 		return answer.Decode(out)
 	}
@@ -228,16 +259,16 @@ func (g *generatedLogin) ask(ctx context.Context, member, method string, in, out
 var errThisNode = errors.New("the member is this node")
 
 func (g *generatedLogin) serveCopy(w http.ResponseWriter, _ *http.Request) {
-	own := g.own()
-	if !g.published().Accepts(own.Password) { // the cluster may still have unencrypted links
-		own = password.Secret{}
+	own := g.file().Password
+	if !g.published().Accepts(own) { // the cluster may still have unencrypted links
+		own = ""
 	}
 	_ = json.NewEncoder(w).Encode(own) // the other node reports a broken stream
 }
 
 func (g *generatedLogin) serveMerge(w http.ResponseWriter, r *http.Request) {
 	var theirs password.Record
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxPasswordBody)).Decode(&theirs)
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, store.MaxRecord)).Decode(&theirs)
 	if err == nil {
 		err = g.merge(r.Context(), theirs)
 	}

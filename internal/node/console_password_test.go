@@ -7,8 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/password"
 )
 
 // generate sends the request of a password command.
@@ -81,6 +84,31 @@ func TestGeneratedLogin(t *testing.T) {
 	third := rest[1].generate("show")
 	awaitLogin(second, rest...)
 	awaitLogin(third, rest...)
+
+	last := rest[0]
+	eventually(t, "the file has the hash", func() bool { return last.generated.file().Known.Accepts(third.Password) })
+	last.crash()
+	rest[1].crash()
+	last.start()
+	last.await("it answers", func(console.Status) bool { return true })
+	if !last.admits(third, "/api/v1/cluster") || last.admits(first, "/api/v1/cluster") {
+		t.Error("after a restart without a quorum, the node accepts other passwords")
+	}
+}
+
+func TestGeneratedLoginStaysInItsCluster(t *testing.T) {
+	t.Parallel()
+	file := password.File{Cluster: 1}
+	file.Password, file.Known = file.Known.Replacement(time.Now())
+	flags := map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0", "console": "127.0.0.1:0"}
+	if err := file.Save(flags["data"]); err != nil {
+		t.Fatal(err)
+	}
+	n := runNode(t, World{}, config.Sources{Flags: flags})
+	n.awaitReady()
+	if login := n.generate("show"); n.admits(console.Login{User: login.User, Password: file.Password}, "/api/v1/me") {
+		t.Error("the console accepts the password of another cluster")
+	}
 }
 
 func TestGeneratedLoginNeedsNoQuorum(t *testing.T) {

@@ -185,7 +185,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("election", n.runElection)
 	run("management", func(ctx context.Context) error { return n.socketServer().Run(ctx, endpoint) })
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
-	run("console password", n.generated.publishLater)
+	run("console password", n.generated.keepCurrent)
 	run("history", n.recordHistory)
 	run("disk", n.retryDisk)
 	run("repair", n.runRepair)

@@ -1,9 +1,8 @@
 // Package password keeps the generated password of the console's administrator.
 //
-// A node stores the password in a file that only its own user can read. The cluster stores only a hash,
-// in a [Record], so the log, a backup and a standby site do not reveal the password. A node accepts the
-// password in its file and those in the record. It therefore needs no quorum to generate or check a
-// password, and publishes the hash as soon as it can.
+// A node stores the password in a [File] that only its own user can read. The cluster stores only a hash,
+// in a [Record], so the log, a backup and a standby site do not reveal the password. The file has a record
+// too, and the node merges both in both directions. It therefore needs no quorum to generate or check a password.
 //
 // The record can have several hashes: if no running node has a copy of the password, as after a
 // restore, a node adds another one. A reset begins a new generation, which replaces all earlier passwords.
@@ -26,12 +25,6 @@ import (
 
 	"github.com/quorate/quorate/internal/storage/disk"
 )
-
-// A Secret is a generated password. The zero value stands for none.
-type Secret struct {
-	Password   string `json:"password"`
-	Generation int64  `json:"generation"`
-}
 
 // A Record lists the passwords of one generation. They have 130 random bits, so a fast hash suffices.
 type Record struct {
@@ -73,21 +66,21 @@ func (r Record) Merge(o Record) Record {
 // Accepts reports whether the record lists a password.
 func (r Record) Accepts(password string) bool { return slices.Contains(r.Hashes, hashOf(password)) }
 
-// Another returns a new password that is valid beside those of the record.
-func (r Record) Another() Secret { return Secret{Password: rand.Text(), Generation: r.Generation} }
-
-// Replacement returns a new password that replaces those of the record. Its generation is derived from the time, so
-// that it also replaces a password of which this node has not heard.
-func (r Record) Replacement(now time.Time) Secret {
-	return Secret{Password: rand.Text(), Generation: max(r.Generation+1, now.UnixMilli())}
+// Equal reports whether both records have the same passwords.
+func (r Record) Equal(o Record) bool {
+	return r.Generation == o.Generation && slices.Equal(r.Hashes, o.Hashes)
 }
 
-// Record returns the record that lists only s.
-func (s Secret) Record() Record {
-	if s.Password == "" {
-		return Record{}
-	}
-	return Record{Generation: s.Generation, Hashes: []string{hashOf(s.Password)}}
+// Another returns a new password, and the record in which it is valid beside those of r.
+func (r Record) Another() (string, Record) {
+	password := rand.Text()
+	return password, r.Merge(Record{Generation: r.Generation, Hashes: []string{hashOf(password)}})
+}
+
+// Replacement returns a new password, and the record in which it replaces those of r. The generation is derived from
+// the time, so that it also replaces a password of which this node has not heard.
+func (r Record) Replacement(now time.Time) (string, Record) {
+	return Record{Generation: max(r.Generation+1, now.UnixMilli())}.Another()
 }
 
 func hashOf(password string) string {
@@ -95,12 +88,19 @@ func hashOf(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// fileName is the name of the password's file in the data directory.
+// A File is what one node stores. The zero value has no password.
+type File struct {
+	Password string `json:"password,omitempty"` // this node's copy; obsolete unless Known accepts it
+	Known    Record `json:"known"`              // a store without a quorum may not have applied the cluster's record
+	Cluster  uint64 `json:"cluster,omitempty"`  // the cluster that the passwords belong to; 0 until the node has joined one
+}
+
+// fileName is the name of the File in the data directory.
 const fileName = "console.password"
 
-// Load reads the password in dir. It returns the zero value if there is none.
-func Load(dir string) (Secret, error) {
-	var s Secret
+// Load reads the file in dir. It returns the zero value if there is none.
+func Load(dir string) (File, error) {
+	var s File
 	path := filepath.Join(dir, fileName)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,13 +110,13 @@ func Load(dir string) (Secret, error) {
 		err = json.Unmarshal(text, &s)
 	}
 	if err != nil {
-		return Secret{}, fmt.Errorf("read %s: %w", path, err)
+		return File{}, fmt.Errorf("read %s: %w", path, err)
 	}
 	return s, nil
 }
 
-// Save replaces the password in dir. Only the process's user can read the file.
-func (s Secret) Save(dir string) error {
+// Save replaces the file in dir. Only the process's user can read it.
+func (s File) Save(dir string) error {
 	f, err := os.CreateTemp(dir, fileName+"-*"+disk.TempSuffix)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package password
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"strings"
 	"testing"
@@ -11,44 +12,43 @@ import (
 
 func TestResetReplacesEveryEarlierPassword(t *testing.T) {
 	var none Record
-	first, second := none.Another(), none.Another()
-	both := first.Record().Merge(second.Record()).Merge(first.Record()).Merge(Secret{}.Record())
-	if !both.Accepts(first.Password) || !both.Accepts(second.Password) || len(both.Hashes) != 2 {
+	first, one := none.Another()
+	second, other := none.Another()
+	both := one.Merge(other).Merge(one).Merge(none)
+	if !both.Accepts(first) || !both.Accepts(second) || len(both.Hashes) != 2 {
 		t.Errorf("two passwords of one generation give %v", both)
 	}
-	if both.Accepts("") || both.Accepts(both.Hashes[0]) || strings.Contains(both.String(), first.Password) {
+	if both.Accepts("") || both.Accepts(both.Hashes[0]) || strings.Contains(both.String(), first) {
 		t.Errorf("%v reveals a login", both)
 	}
 	now := time.Now()
-	reset := both.Replacement(now)
-	for name, later := range map[string]Secret{
-		"a node with a slow clock":          reset.Record().Replacement(now.Add(-time.Hour)),
-		"a node that has missed the resets": none.Replacement(now.Add(time.Second)),
-	} {
-		for _, r := range []Record{both.Merge(reset.Record()).Merge(later.Record()), later.Record().Merge(reset.Record()).Merge(both)} {
-			if !r.Accepts(later.Password) || len(r.Hashes) != 1 {
-				t.Errorf("a reset by %s gives %v", name, r)
-			}
+	_, reset := both.Replacement(now)
+	_, withSlowClock := reset.Replacement(now.Add(-time.Hour))
+	_, uninformed := none.Replacement(now.Add(time.Second))
+	for _, later := range []Record{withSlowClock, uninformed} {
+		if !both.Merge(reset).Merge(later).Equal(later) || !later.Merge(reset).Merge(both).Equal(later) {
+			t.Errorf("%v does not replace %v", later, reset)
 		}
 	}
 }
 
 func TestFile(t *testing.T) {
-	dir, want := t.TempDir(), Record{Generation: 7}.Another()
-	if got, err := Load(dir); got != (Secret{}) || err != nil {
+	dir, want := t.TempDir(), File{Cluster: 7}
+	want.Password, want.Known = want.Known.Another()
+	if got, err := Load(dir); got.Password != "" || err != nil {
 		t.Errorf("without a file: %v, %v", got, err)
 	}
 	path := filepath.Join(dir, fileName)
 	if err := os.WriteFile(path, []byte(`{"password": "cut`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Load(dir); got != (Secret{}) || err == nil {
+	if got, err := Load(dir); got.Password != "" || err == nil {
 		t.Errorf("with a damaged file: %v, %v", got, err)
 	}
 	if err := want.Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Load(dir); got != want || err != nil {
+	if got, err := Load(dir); !reflect.DeepEqual(got, want) || err != nil {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
@@ -58,7 +58,7 @@ func TestFile(t *testing.T) {
 
 func FuzzParseRecord(f *testing.F) {
 	f.Add("")
-	f.Add(Record{Generation: 1}.Another().Record().String())
+	f.Add(`{"generation":1,"hashes":["00"]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		r, _ := ParseRecord(text)
 		if again, err := ParseRecord(r.String()); err != nil || again.String() != r.String() {
