@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -203,7 +205,8 @@ func (n *Node) expireSessions(ctx context.Context, b *master.Broker) (stop func(
 // that a web page must supply. Without such a secret, any page could use the broker on behalf of
 // its visitor, because a browser presents its client certificate automatically.
 func (n *Node) websocketOptions(cfg config.Connector) websocket.Options {
-	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "mqtt*", "amqp"}, Origins: cfg.Origins}
+	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "mqtt*", "amqp"},
+		Origins: cfg.Origins, Names: n.hostNames}
 	for _, off := range cfg.Off {
 		o.Protocols = slices.DeleteFunc(o.Protocols, func(name string) bool { return strings.Contains(name, off) })
 	}
@@ -211,6 +214,15 @@ func (n *Node) websocketOptions(cfg config.Connector) websocket.Options {
 		o.Origins = []string{"*"}
 	}
 	return o
+}
+
+// hostNames returns the names of this machine: its own, the configured one, and those of one of its addresses.
+func (n *Node) hostNames(local netip.Addr) []string {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	names, _ := net.DefaultResolver.LookupAddr(ctx, local.String()) // many addresses have no name
+	own, _ := os.Hostname()                                         // an empty name matches no page
+	return append(names, own, n.cfg.Store.Hostname)
 }
 
 // handler wraps serve and logs the error that ends a connection.
