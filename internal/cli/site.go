@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -23,6 +24,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
@@ -235,7 +237,7 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 	for _, q := range lost.Messages {
 		fmt.Fprintf(out, "  %d pending messages in %s\n", q.Messages, printable(q.Name))
 	}
-	if !sharesEntry(ctx, old, node.Leaders(cfg), wal.Index(s.Position)) {
+	if !sharesEntry(ctx, old, otherSite(cfg), wal.Index(s.Position)) {
 		fmt.Fprintln(out, "the primary site's log does not confirm that it has the earlier entries of this store: if this site has ever returned to a disk snapshot, "+
 			"more messages may exist only here, and --after 0 lists all messages")
 	}
@@ -247,6 +249,10 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 		fmt.Fprintln(out, "the other nodes of this site may have further messages: run that command there too")
 	}
 	return nil
+}
+
+func otherSite(cfg *config.Config) []standby.Leader {
+	return node.Leaders(vfs.Default, cfg, slog.New(slog.DiscardHandler))
 }
 
 // sharesEntry reports whether a leader has the entry at of the old store, or its last entry if its log is shorter.
@@ -269,7 +275,7 @@ func sharesEntry(ctx context.Context, old backup.Source, leaders []standby.Leade
 // nil if all nodes report none. Only the promoted node knows the answer.
 func fetchSuccession(ctx context.Context, cfg *config.Config) (*api.Succession, error) {
 	var errs []error
-	for _, l := range node.Leaders(cfg) {
+	for _, l := range otherSite(cfg) {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		var s api.Site
 		err := l.Source.(*backup.Remote).Ask(ctx, http.MethodGet, "/site", &s)
@@ -303,7 +309,7 @@ func moveStoreAside(dir string, now time.Time) (string, error) {
 		return "", err
 	}
 	for _, e := range names {
-		if name := e.Name(); name != replica.Leaving && !isFormer(name) && name != "lost+found" { // only root can move lost+found
+		if name := e.Name(); belongsToStore(name) {
 			if err := os.Rename(filepath.Join(dir, name), filepath.Join(leavingDir, name)); err != nil {
 				return "", err
 			}
@@ -317,6 +323,12 @@ func moveStoreAside(dir string, now time.Time) (string, error) {
 		return to, err
 	}
 	return to, platform.Sync(dir)
+}
+
+// belongsToStore reports whether a file moves with the store. Only root can move lost+found, and the node still needs
+// the keys of the other site.
+func belongsToStore(name string) bool {
+	return !isFormer(name) && !slices.Contains([]string{replica.Leaving, "lost+found", sitelink.PinsFile}, name)
 }
 
 func isFormer(name string) bool { return len(name) > 7 && name[:7] == "former-" }

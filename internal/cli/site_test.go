@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -27,7 +28,7 @@ import (
 // move that was killed halfway is continued, and no node starts until it is complete.
 func TestMoveStoreAside(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{"IDENTITY", "leaving/log", "lost+found", "store"} {
+	for _, name := range []string{"IDENTITY", "leaving/log", "lost+found", "store", sitelink.PinsFile} {
 		if err := os.MkdirAll(filepath.Join(dir, name), 0o750); err != nil {
 			t.Fatal(err)
 		}
@@ -42,6 +43,9 @@ func TestMoveStoreAside(t *testing.T) {
 	if !exists(filepath.Join(dir, "lost+found")) || !exists(filepath.Join(to, "store")) || !exists(filepath.Join(to, "log")) || exists(filepath.Join(dir, "IDENTITY")) {
 		names, _ := os.ReadDir(dir)
 		t.Errorf("%s has %v", dir, names)
+	}
+	if !exists(filepath.Join(dir, sitelink.PinsFile)) {
+		t.Error("the keys of the other site were moved")
 	}
 }
 
@@ -64,7 +68,7 @@ func TestSuccessionNeedsEveryAnswer(t *testing.T) {
 		"another node down":  {[]string{down, promoted}, true, false},
 		"promoted node down": {[]string{other, down}, false, true},
 	} {
-		s, err := fetchSuccession(t.Context(), &config.Config{Store: config.Store{Follow: c.follow}})
+		s, err := fetchSuccession(t.Context(), &config.Config{Store: config.Store{Dir: t.TempDir(), Follow: c.follow}})
 		if (s != nil) != c.found || (err != nil) != c.refused {
 			t.Errorf("%s: got %v, %v", name, s, err)
 		}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
@@ -89,6 +90,7 @@ type Store struct {
 	Follow         []string // http or https URLs of the cluster that this standby site replicates from; empty otherwise
 	FollowUser     string   // user name for the Follow URLs
 	FollowPassword string
+	FollowKeys     []nodekey.Public   // approved keys of the nodes at the http URLs
 	FollowEnabled  sslcontext.Enabled // TLS versions and cipher suites for the Follow URLs
 
 	Clients     string        // nodes that accept clients: ClientsMaster or ClientsAll

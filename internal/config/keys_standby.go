@@ -6,24 +6,47 @@ import (
 	"net"
 	"net/url"
 	"strings"
+
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // standbyKeys configure a node as part of a standby site.
 var standbyKeys = []Key{
 	{Name: "store.follow", Flag: "follow", Env: "QUORATE_FOLLOW", XML: []string{pathReplicated + "@follow"},
 		Type: "list of URLs", Without: "the node is not a standby", set: setFollow,
-		Doc: "Console URLs of the cluster that this standby site replicates from. An example is `https://node1:8161,https://node2:8161`. The node keeps a copy of that cluster and accepts no clients until you run `quorate site promote`. See [backup.md](../backup.md#standby-site). Quorate only."},
+		Doc: "Console URLs of the cluster that this standby site replicates from. An example is `http://node1:8161,http://node2:8161`. The connections are encrypted with the nodes' keys, or with certificates if a URL has `https`. The node keeps a copy of that cluster and accepts no clients until you run `quorate site promote`. See [backup.md](../backup.md#standby-site). Quorate only."},
 	{Name: "store.followUser", Env: "QUORATE_FOLLOW_USER", XML: []string{pathReplicated + "@followUser"},
 		Type: "text", Default: "admin", set: text(func(t *target) *string { return &t.cfg.Store.FollowUser }),
 		Doc: "User name for the consoles in `follow`. The user needs the role `admin`. Quorate only."},
 	{Name: "store.followPassword", Env: "QUORATE_FOLLOW_PASSWORD", XML: []string{pathReplicated + "@followPassword"}, Secret: true,
 		Type: "text", Without: "an empty password", set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
 		Doc: "Password for `followUser`. Quorate only."},
+	{Name: "store.followKeys", Env: "QUORATE_FOLLOW_KEYS", XML: []string{pathReplicated + "@followKeys"},
+		Type: "list of fingerprints", Without: "the first contact is trusted", set: setFollowKeys,
+		Doc: "Keys of nodes at the `http` URLs in `follow`, as `quorate cluster status` shows them. This node also trusts the keys that those nodes announce. See [backup.md](../backup.md#keys-of-the-primary-site). Quorate only."},
+}
+
+func isListSeparator(c rune) bool { return strings.ContainsRune(", \t\r\n", c) }
+
+func setFollowKeys(t *target, s string) (string, error) {
+	var all []nodekey.Public
+	for part := range strings.FieldsFuncSeq(s, isListSeparator) {
+		key, err := nodekey.Parse(part)
+		if err != nil {
+			return "", err
+		}
+		all = append(all, key)
+	}
+	if len(all) == 0 {
+		return "", errors.New("expected the fingerprints of keys, which quorate cluster status shows at the primary site")
+	}
+	t.cfg.Store.FollowKeys = all
+	return "", nil
 }
 
 func setFollow(t *target, s string) (string, error) {
 	var all []string
-	for _, part := range strings.FieldsFunc(s, func(c rune) bool { return strings.ContainsRune(", \t\r\n", c) }) {
+	for _, part := range strings.FieldsFunc(s, isListSeparator) {
 		u, err := parseFollowURL(part)
 		if err != nil {
 			return "", err

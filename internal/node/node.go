@@ -70,9 +70,9 @@ type Node struct {
 
 	tokenKeys *oauth.Cache // signing keys of token issuers
 
-	splitBrainNote atomic.Pointer[string] // set by watchOtherSite
-	restartOnce    sync.Once
-	restart        chan struct{} // closed when an operator's command requires a restart
+	otherSiteNote atomic.Pointer[string] // set by watchOtherSite
+	restartOnce   sync.Once
+	restart       chan struct{} // closed when an operator's command requires a restart
 
 	edge      atomic.Pointer[edgeRole] // nil unless this node runs with clients="all"
 	reporting sync.Mutex               // keeps the reports of reportEdge in order

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -27,7 +26,6 @@ import (
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
-	"github.com/quorate/quorate/internal/security/sslcontext"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -63,7 +61,7 @@ const memberNote = "This node has its own store, so it does not replicate from t
 // runStandby replicates from another cluster until ctx is done, the node is asked to stop, or the
 // site is promoted. After a promotion it returns ErrAgain.
 func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error) error {
-	f := &standbySite{Node: n, promoted: make(chan struct{}), leaders: Leaders(n.cfg)}
+	f := &standbySite{Node: n, promoted: make(chan struct{}), leaders: n.leaders()}
 	if err == nil {
 		f.follower, err = standby.Open(f.config())
 	}
@@ -166,54 +164,6 @@ func (f *standbySite) config() standby.Config {
 		Store: store.Options{FS: f.env.FS, Memory: f.cfg.MemoryLimit, GenerationLog: s.GenerationSize, Cache: indexCache(f.cfg), OpenTables: f.files.index, Logger: f.log, Fatal: f.fail},
 		Log:   wal.Options{FS: f.env.FS, SegmentSize: s.SegmentSize, CacheBytes: limits.LogMemory.Of(f.cfg.MemoryLimit)},
 	}
-}
-
-// Leaders returns the nodes of the primary site, which are listed in the configuration key follow.
-func Leaders(cfg *config.Config) (all []standby.Leader) {
-	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	if cfg.SSL != nil {
-		conf = cfg.SSL.Client()
-	}
-	_ = cfg.Store.FollowEnabled.Apply(conf) // the loader has warned of unusable lists
-	dialer := &net.Dialer{Timeout: 10 * time.Second}
-	client := &http.Client{Transport: &http.Transport{
-		DialContext: dialer.DialContext,
-		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := dialer.DialContext(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			return tlsHandshake(ctx, c, conf, addr)
-		},
-		ResponseHeaderTimeout: time.Minute, MaxIdleConnsPerHost: 2, IdleConnTimeout: 30 * time.Second,
-	}}
-	for _, u := range cfg.Store.Follow {
-		all = append(all, standby.Leader{Name: u, Source: &backup.Remote{Client: client, URL: u, User: cfg.Store.FollowUser, Password: cfg.Store.FollowPassword}})
-	}
-	return all
-}
-
-// tlsHandshake starts TLS on a connection to a console. The certificate must be valid for addr,
-// because the password is sent on this connection and the responses are trusted as the primary
-// site's data.
-func tlsHandshake(ctx context.Context, c net.Conn, conf *tls.Config, addr string) (net.Conn, error) {
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	host, _, err := net.SplitHostPort(addr)
-	if err == nil {
-		err = c.SetDeadline(time.Now().Add(10 * time.Second))
-	}
-	if err != nil {
-		return nil, errors.Join(err, c.Close())
-	}
-	secure, err := sslcontext.Dial(c, conf, host)
-	if err == nil {
-		err = c.SetDeadline(time.Time{})
-	}
-	if err != nil {
-		_ = c.Close()
-		return nil, err
-	}
-	return secure, nil
 }
 
 // Promote implements model.Follower. The node restarts immediately as the primary site.

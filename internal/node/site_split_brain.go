@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/backup"
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -21,12 +23,12 @@ const splitBrainCheckInterval = 10 * time.Second
 
 // runElection runs the election driver. The other site may have replaced this cluster, so it is asked first.
 func (n *Node) runElection(ctx context.Context) error {
-	n.checkOtherSite(ctx, Leaders(n.cfg), 2*time.Second)
+	n.checkOtherSite(ctx, n.leaders(), 2*time.Second)
 	return n.driver.Run(ctx)
 }
 
 func (n *Node) watchOtherSite(ctx context.Context) error {
-	others := Leaders(n.cfg)
+	others := n.leaders()
 	for len(others) > 0 && timing.Sleep(ctx, splitBrainCheckInterval) == nil {
 		n.checkOtherSite(ctx, others, splitBrainCheckInterval/2)
 	}
@@ -39,11 +41,11 @@ func (n *Node) checkOtherSite(ctx context.Context, others []standby.Leader, time
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	notes := make([]string, len(others))
+	notes, errs := make([]string, len(others)), make([]error, len(others))
 	for i, other := range others {
 		wg.Go(func() {
 			var remote console.Status
-			if err := other.Source.(*backup.Remote).Ask(ctx, http.MethodGet, "/cluster", &remote); err != nil || remote.Master == "" {
+			if errs[i] = other.Source.(*backup.Remote).Ask(ctx, http.MethodGet, "/cluster", &remote); errs[i] != nil || remote.Master == "" {
 				return
 			}
 			if cluster, err := other.Cluster(ctx); err == nil {
@@ -55,10 +57,26 @@ func (n *Node) checkOtherSite(ctx context.Context, others []standby.Leader, time
 		})
 	}
 	wg.Wait()
-	note := cmp.Or(notes...)
-	if before := n.splitBrainNote.Swap(&note); note != "" && (before == nil || *before == "") {
+	split := cmp.Or(notes...)
+	note := cmp.Or(split, untrustedSiteNote(others, errs))
+	switch before := n.otherSiteNote.Swap(&note); {
+	case before != nil && *before == note:
+	case split != "":
 		n.log.Error("Split brain: " + note)
+	case note != "":
+		n.log.Warn("Cannot check the other site: " + note)
 	}
+}
+
+// untrustedSiteNote returns a note if the other site runs, but this node has trusted none of its answers.
+func untrustedSiteNote(others []standby.Leader, errs []error) string {
+	i := slices.IndexFunc(errs, func(err error) bool {
+		return errors.Is(err, sitelink.ErrUnknownKey) || errors.Is(err, sitelink.ErrPlain)
+	})
+	if i < 0 || slices.Contains(errs, nil) {
+		return ""
+	}
+	return fmt.Sprintf("this node would not notice a promotion of %s: %v", others[i].Name, errs[i])
 }
 
 // isSplitBrain reports whether two statuses come from different clusters that both have a master.

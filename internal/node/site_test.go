@@ -140,7 +140,7 @@ func TestFollowOverTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Leaders(cfg)[0].Begin(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Leaders(vfs.Default, cfg, slog.New(slog.DiscardHandler))[0].Begin(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v, want %q", err, c.want)
 		}
 	}

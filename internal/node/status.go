@@ -86,7 +86,7 @@ func (n *Node) Status() console.Status {
 	n.addPreference(&s, &st)
 	n.addSlowDisks(&s)
 	n.addConfigMismatches(&s, &st)
-	if note := n.splitBrainNote.Load(); note != nil && *note != "" {
+	if note := n.otherSiteNote.Load(); note != nil && *note != "" {
 		s.Notes = append(s.Notes, *note)
 	}
 	if st.Founded && quorumLost(st) {

@@ -1,0 +1,31 @@
+package node
+
+import (
+	"crypto/tls"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/cluster/backup"
+	"github.com/quorate/quorate/internal/cluster/sitelink"
+	"github.com/quorate/quorate/internal/cluster/standby"
+	"github.com/quorate/quorate/internal/config"
+)
+
+// Leaders returns the nodes of the other site, which are listed in the configuration key follow. Their keys
+// are pinned in the store directory.
+func Leaders(fsys vfs.FS, cfg *config.Config, log *slog.Logger) (all []standby.Leader) {
+	s := &cfg.Store
+	certificates := &tls.Config{MinVersion: tls.VersionTLS12}
+	if cfg.SSL != nil {
+		certificates = cfg.SSL.Client()
+	}
+	_ = s.FollowEnabled.Apply(certificates) // the loader has warned of unusable lists
+	client := sitelink.NewClient(sitelink.Config{URLs: s.Follow, Keys: s.FollowKeys, FS: fsys, Dir: s.Dir, Log: log}, certificates)
+	for _, u := range s.Follow {
+		all = append(all, standby.Leader{Name: u, Source: &backup.Remote{Client: client, URL: u, User: s.FollowUser, Password: s.FollowPassword}})
+	}
+	return all
+}
+
+func (n *Node) leaders() []standby.Leader { return Leaders(n.env.FS, n.cfg, n.log) }
