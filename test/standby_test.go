@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,42 @@ func TestSite(t *testing.T) {
 	}
 	first.start(ctx)
 	first.waitCaughtUp(ctx, second)
+}
+
+// A standby node sends no login to a node that has taken the address of its primary site, until an operator approves the key.
+func TestSiteWithUnknownKey(t *testing.T) {
+	ctx := timeout(t, 5*time.Minute)
+	first, second := newSites(t)
+	first.start(ctx)
+	second.start(ctx, "--follow", "http://"+first.console)
+	second.waitCaughtUp(ctx, first)
+	backups := t.TempDir()
+	second.command(ctx, "stop")
+	first.command(ctx, "backup", backups)
+	first.command(ctx, "stop")
+
+	moved := &siteNode{t, t.TempDir(), first.stomp, first.console} // a new machine at the same address
+	moved.command(ctx, "restore", backups)
+	moved.start(ctx)
+	moved.command(ctx, "message", "send", "q", "text")
+	second.start(ctx, "--follow", "http://"+moved.console, "--wait", "100ms")
+	var key []string
+	for unknown := regexp.MustCompile(`unknown key, (\w+)`); key == nil; {
+		out, _ := quorate(ctx, "status", "--data", second.dir) // fails, because the node is not ready
+		if key = unknown.FindStringSubmatch(out); ctx.Err() != nil {
+			t.Fatalf("the key is not refused: %s", out)
+		}
+	}
+	if out := moved.command(ctx, "cluster", "status", "--json"); !strings.Contains(out, key[1]) {
+		t.Errorf("an operator cannot compare the key %s: %s", key[1], out)
+	}
+	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, "it is unknown whether it serves") {
+		t.Errorf("promote beside a node with an unknown key: %v\n%s", err, out)
+	}
+	second.command(ctx, "stop")
+	t.Setenv("QUORATE_FOLLOW_KEYS", key[1])
+	second.start(ctx, "--follow", "http://"+moved.console)
+	second.waitCaughtUp(ctx, moved)
 }
 
 // A promotion ends the repairs from the primary site, so it must find damage that no reader has met yet.

@@ -23,7 +23,7 @@ var standbyKeys = []Key{
 		Doc: "Password for `followUser`. Quorate only."},
 	{Name: "store.followKeys", Env: "QUORATE_FOLLOW_KEYS", XML: []string{pathReplicated + "@followKeys"},
 		Type: "list of fingerprints", Without: "the first contact is trusted", set: setFollowKeys,
-		Doc: "Keys of nodes at the `http` URLs in `follow`, as `quorate cluster status` shows them. This node also trusts the keys that those nodes announce. See [backup.md](../backup.md#keys-of-the-primary-site). Quorate only."},
+		Doc: "Keys of nodes at the `http` URLs in `follow`, as `quorate cluster status --json` shows them. This node also trusts the keys that those nodes announce. See [backup.md](../backup.md#keys-of-the-primary-site). Quorate only."},
 }
 
 func isListSeparator(c rune) bool { return strings.ContainsRune(", \t\r\n", c) }
@@ -38,7 +38,7 @@ func setFollowKeys(t *target, s string) (string, error) {
 		all = append(all, key)
 	}
 	if len(all) == 0 {
-		return "", errors.New("expected the fingerprints of keys, which quorate cluster status shows at the primary site")
+		return "", errors.New("expected the fingerprints of keys, which quorate cluster status --json shows at the primary site")
 	}
 	t.cfg.Store.FollowKeys = all
 	return "", nil

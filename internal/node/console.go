@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
@@ -22,8 +23,8 @@ import (
 const consoleRetry = 5 * time.Second
 
 // serveConsole serves m on the console ports until ctx is done, in every role. A port that cannot
-// be opened is retried and does not affect messaging.
-func (n *Node) serveConsole(ctx context.Context, m *model.Model) error {
+// be opened is retried and does not affect messaging. The ports without a certificate use sites for other sites.
+func (n *Node) serveConsole(ctx context.Context, m *model.Model, sites *sitelink.Server) error {
 	var ports sync.WaitGroup
 	defer ports.Wait()
 	if len(n.cfg.Console.Ports) > 0 {
@@ -32,18 +33,18 @@ func (n *Node) serveConsole(ctx context.Context, m *model.Model) error {
 		}
 	}
 	for _, p := range n.cfg.Console.Ports {
-		ports.Go(func() { n.serveConsolePort(ctx, p, m) })
+		ports.Go(func() { n.serveConsolePort(ctx, p, m, sites) })
 	}
 	return nil
 }
 
-func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *model.Model) {
+func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *model.Model, sites *sitelink.Server) {
 	scheme := "http"
 	if p.TLS != nil {
-		scheme = "https"
+		scheme, sites = "https", nil
 	}
 	settings := n.consoleConfig(m)
-	settings.Scheme, settings.Loopback = scheme, bindsLoopback(p)
+	settings.Scheme, settings.Loopback, settings.Sites = scheme, bindsLoopback(p), sites
 	s := web.New(settings)
 	var running sync.WaitGroup
 	defer running.Wait()

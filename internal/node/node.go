@@ -184,7 +184,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("replication", n.replica.Run)
 	run("election", n.runElection)
 	run("management", func(ctx context.Context) error { return n.socketServer().Run(ctx, endpoint) })
-	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
+	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model, n.siteServer()) })
 	run("console password", n.generated.keepCurrent)
 	run("history", n.recordHistory)
 	run("disk", n.retryDisk)

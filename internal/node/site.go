@@ -87,7 +87,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 			n.log.Warn("The management socket is closed", "error", err)
 		}
 	})
-	wg.Go(func() { _ = n.serveConsole(ctx, n.model) })
+	wg.Go(func() { _ = n.serveConsole(ctx, n.model, nil) })
 	wg.Go(func() { _ = n.runScrubber(ctx, f) })
 	wg.Go(func() { _ = n.watchAccess(ctx) })
 	for _, c := range n.certificates() {

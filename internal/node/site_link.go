@@ -3,6 +3,7 @@ package node
 import (
 	"crypto/tls"
 	"log/slog"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // Leaders returns the nodes of the other site, which are listed in the configuration key follow. Their keys
@@ -29,3 +31,22 @@ func Leaders(fsys vfs.FS, cfg *config.Config, log *slog.Logger) (all []standby.L
 }
 
 func (n *Node) leaders() []standby.Leader { return Leaders(n.env.FS, n.cfg, n.log) }
+
+// siteServer lets another site reach the console of this member with TLS.
+func (n *Node) siteServer() *sitelink.Server {
+	return &sitelink.Server{Key: n.replica.Key(), Members: n.announcedKeys}
+}
+
+// announcedKeys returns the keys that another site may trust. It returns nil unless the node has caught up with
+// a master, because an old list would bring back the key of a replaced member.
+func (n *Node) announcedKeys() []nodekey.Public {
+	st := n.replica.Status()
+	current := st.Leader != 0 && st.Behind == ""
+	if !current || len(st.Keys) == 0 {
+		return nil
+	}
+	if slices.Contains(st.Keys, st.Key) {
+		return st.Keys
+	}
+	return append(st.Keys, st.Key) // a node that the token has admitted is pinned later
+}

@@ -66,7 +66,7 @@ func (p *pins) admit(key nodekey.Public, addr string) error {
 		p.cfg.Log.Info("First contact with the other site: pinning its key", "address", addr, "key", key.String())
 	}
 	if !slices.Contains(p.mu.keys, key) && !slices.Contains(p.cfg.Keys, key) {
-		return fmt.Errorf("%w, %s. If quorate cluster status shows that key on the node, add the key to followKeys here, and restart this node", ErrUnknownKey, key)
+		return fmt.Errorf("%w, %s. If quorate cluster status --json shows that key on the node, add the key to followKeys here, and restart this node", ErrUnknownKey, key)
 	}
 	p.saveLocked()
 	return nil
