@@ -43,9 +43,9 @@ The log is in the data directory.
 
 A node that is still waiting for other nodes keeps running, and the exit status is 0, or 1 with
 --ready. The status is 1 if the node exits, or has opened no socket after a --wait of at least ten
-seconds. It is also 1 if the node has a problem that needs an operator, such as a port in use or
-an unreachable ZooKeeper; the node then keeps running and retries. In a systemd service, only
---ready gives status 1 while the node runs.`,
+seconds. It is also 1 if the node has a problem that needs an operator, such as a port in use, no
+usable connector, a peer that refuses it or an unreachable ZooKeeper; the node then keeps running
+and retries. In a systemd service, only --ready gives status 1 while the node runs.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration

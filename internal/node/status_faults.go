@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -18,6 +19,9 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	switch {
 	case s.Role == console.Failed || s.Role == console.Stopping:
 		s.Fault = s.Role == console.Failed
+	case len(n.cfg.Transports) == 0 && len(n.cfg.Networks) == 0:
+		s.Ready, s.Fault, s.Reason = false, true, noConnector
+		return
 	case ports != "" && (!serving || n.edge.Load() != nil):
 		s.Ready, s.Fault, s.Reason = false, true, ports
 		if discovery != "" {
@@ -34,10 +38,29 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	case !s.Ready:
 		refused := st.Unapproved || st.Refused != "" && !isSpare(st.Refused)
 		s.Fault = refused || len(st.Strangers) > 0 || !st.Founded && n.needsRecovery(st)
+		if why := refusedLink(st); why != "" && !s.Fault {
+			s.Fault, s.Reason = true, s.Reason+"; "+why
+		}
 	}
 	if len(n.cfg.Transports) == 0 {
-		s.Notes = append(s.Notes, "no client can connect to this node: the configuration has no transportConnector for a supported protocol")
+		s.Notes = append(s.Notes, noConnector) // the node serves only its bridges
 	}
+}
+
+const noConnector = "no client can connect to this node: the configuration has no transportConnector for a supported protocol"
+
+// refusedLink returns why a peer refuses this node, if the node also lacks a quorum. A wrong securityToken or
+// certificate needs an operator, unlike a peer that has not started yet.
+func refusedLink(st *replica.Status) string {
+	if st.Leader != 0 || st.Founded && !quorumLost(*st) {
+		return ""
+	}
+	for _, address := range slices.Sorted(maps.Keys(st.NoLinks)) {
+		if !rejoined(st, "", address) {
+			return "no replication connection to " + address + ": " + st.NoLinks[address]
+		}
+	}
+	return ""
 }
 
 // isSpare reports whether the master's refusal keeps this node as a spare, which needs no operator.

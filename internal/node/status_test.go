@@ -51,3 +51,24 @@ func TestOutdatedSlaveIsCatchingUp(t *testing.T) {
 		}
 	}
 }
+
+// A node without a quorum needs an operator if a peer refuses it, but not if it only waits for its peers.
+func TestRefusedLinkIsAFault(t *testing.T) {
+	table := &seat.Table{Replicas: 3, Seats: []seat.Member{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
+	refused, third := map[string]string{"b:1": "wrong token"}, []replica.PeerStatus{{ID: 3, Up: true}}
+	for name, c := range map[string]struct {
+		st    replica.Status
+		fault bool
+	}{
+		"an empty node waits":      {replica.Status{ID: 1}, false},
+		"a member waits":           {replica.Status{ID: 1, Founded: true, Table: table}, false},
+		"an empty node is refused": {replica.Status{ID: 1, NoLinks: refused}, true},
+		"a member is refused":      {replica.Status{ID: 1, Founded: true, Table: table, NoLinks: refused}, true},
+		"a quorum is electing":     {replica.Status{ID: 1, Founded: true, Table: table, NoLinks: refused, Peers: third}, false},
+		"a slave is catching up":   {replica.Status{ID: 1, Leader: 3, NoLinks: refused, Peers: third}, false},
+	} {
+		if why := refusedLink(&c.st); (why != "") != c.fault {
+			t.Errorf("%s: the fault is %q", name, why)
+		}
+	}
+}
