@@ -41,7 +41,8 @@ func messageListCommand() *cobra.Command {
 		Use: "list QUEUE", Short: "List or search the messages of queues without consuming them", Args: cobra.ExactArgs(1),
 		Long: `Lists the messages of a queue in order, without consuming them. QUEUE can be a pattern with
 ActiveMQ's wildcards: 'orders.*' searches some queues, and '>' all of them. With --json, the
-output includes all headers, properties and bodies.`,
+output includes all headers, properties and bodies. The exit status is 1 if the list lacks a
+damaged message.`,
 	}
 	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
 		name, err := nameOf("queue", args[0])
@@ -67,35 +68,37 @@ func listMessages(c *cobra.Command, route func(args []string, query url.Values) 
 		if err != nil {
 			return err
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := l.messages(c, path, maps.Clone(query), *limit)
-			if err == nil && l.json {
-				l.completeBodies(c, path, query, all)
+		var found api.Messages
+		err = l.show(c, func() (_ any, _ func(io.Writer) error, err error) {
+			if found, err = l.messages(c, path, maps.Clone(query), *limit); err == nil && l.json {
+				l.completeBodies(c, path, query, found.Items)
 			}
-			return all, func(out io.Writer) error { return printMessages(out, all) }, err
+			return found.Items, func(out io.Writer) error { return printMessages(out, found.Items) }, err
 		})
+		return cmp.Or(err, found.Damaged.Err())
 	}
 	return c
 }
 
 // messages fetches messages page by page. The argument most limits their number; 0 means no limit.
-func (s *sockets) messages(c *cobra.Command, path []string, query url.Values, most int) ([]api.Message, error) {
+func (s *sockets) messages(c *cobra.Command, path []string, query url.Values, most int) (api.Messages, error) {
 	const page = 1000
-	all := []api.Message{}
+	all := api.Messages{Items: []api.Message{}}
 	for {
 		limit := page
 		if most > 0 {
-			limit = min(page, most-len(all))
+			limit = min(page, most-len(all.Items))
 		}
 		query.Set("limit", strconv.Itoa(limit))
 		var part api.Messages
 		if err := s.api(c.Context(), http.MethodGet, path, query, nil, &part); err != nil {
-			return nil, err
+			return all, err
 		}
-		if all = append(all, part.Items...); part.Next == "" {
+		all.Damaged.Add(part.Damaged)
+		if all.Items = append(all.Items, part.Items...); part.Next == "" {
 			return all, nil
 		}
-		if most > 0 && len(all) >= most {
+		if most > 0 && len(all.Items) >= most {
 			noteTruncated(c, most)
 			return all, nil
 		}

@@ -170,7 +170,7 @@ func queueRetryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "retry NAME", Short: "Move messages from a dead letter queue back to their original destinations", Args: cobra.ExactArgs(1),
 		Long: `Moves all dead letters from the queue NAME, such as ActiveMQ.DLQ, back to their original
-destinations. Messages that never failed stay there. The exit status is 1 if a dead letter stays in the queue.
+destinations. Messages that never failed stay there. The exit status is 1 if any message stays in the queue.
 A topic's dead letter that a bridge has brought from another broker needs --force, because its subscriber is there.`,
 	}
 	s := reviewOf(c, true)

@@ -302,6 +302,9 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		done, selected = done+n, selected+len(page)
 		return err
 	})
+	if err == nil && z.gap.Len() > 0 && done != s.Most {
+		err = broker.Errorf(broker.KindInternal, op, "%d messages were not copied, because %s", z.gap.Len(), z.gap)
+	}
 	if err == nil && done < selected {
 		err = broker.Errorf(broker.KindInvalidArgument, op, "%d of the %d messages were not copied, because no routing rule of %s selects them, or its policy would discard them as expired", selected-done, selected, to)
 	}

@@ -75,6 +75,7 @@ type Page struct {
 	Next     Place // After for the next Question; empty at the end of the queue
 	UpTo     Place // the current end of the queue, for Selection.UpTo
 	Looked   int   // number of stored messages that were scanned
+	Gap      Gap   // the next page may repeat some IDs; only the last page has Gap.WithoutID
 
 	counted int // see Count
 	bytes   int
@@ -127,6 +128,9 @@ func (b *mailbox) browse(ctx context.Context, op string, q Question) (Page, erro
 	}})
 	select {
 	case a := <-v.done:
+		if a.err == nil && a.page.Next == "" && q.ID == "" {
+			a.err = storeError(op, a.page.Gap.addHeadless(b))
+		}
 		return a.page, a.err
 	case <-ctx.Done():
 		b.shard.inbox.post(event{kind: evFunc, box: b, call: v.browser.stop})

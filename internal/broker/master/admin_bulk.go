@@ -36,6 +36,7 @@ type bulkOp struct {
 	space   storeClaim               // send uses it, for one step at a time
 	full    map[*mailbox]*queueFull  // see reserve
 	planned map[plannedTarget]volume // see planRoom
+	gap     Gap
 	change  Change
 	cause   string // see Review.Cause; constant once done has a value
 
@@ -187,7 +188,7 @@ func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err
 	if s.ID != "" {
 		id = []byte(s.ID)
 	}
-	z.Seizure = queue.Seizure{Text: id, After: after, UpTo: last, Header: z.to == nil, Memory: z.memory, Taken: z.taken,
+	z.Seizure = queue.Seizure{Text: id, After: after, UpTo: last, Header: z.to == nil, Memory: z.memory, Taken: z.taken, Lost: z.gap.add,
 		Match: func(e *queue.Entry) bool { return z.selects(e, z.mark, match) }}
 	var stops int32
 	defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-stops) }})
@@ -202,7 +203,15 @@ func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err
 		}
 		z.step()
 	}})
-	return z.await(ctx, op, turn)
+	c, err := z.await(ctx, op, turn)
+	if err != nil || z.memory || z.urgent || z.left == 0 {
+		return c, err
+	}
+	if s.ID == "" && s.Places == nil {
+		err = storeError(op, z.gap.addHeadless(box))
+	}
+	ReviewOf(ctx).leave(&c, z.gap.Len(), z.gap.String())
+	return c, err
 }
 
 // awaitTurn waits for the memory of the next step. A removal reads only the bodies in the spill.

@@ -3,6 +3,7 @@ package master
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -136,8 +137,8 @@ func forwardTo(ms *master, op string, from, to message.Destination) forwarder {
 
 // SendBack retries the selected dead letters of a queue. It moves each one atomically to its
 // original queue, durable subscription or topic, without the dead letter properties and without an
-// expiration. Change.Left counts the dead letters that no queue or subscription would store.
-// Messages that are not dead letters are ignored.
+// expiration. Change.Left counts the dead letters that no queue or subscription would store,
+// and the selected messages that are not dead letters.
 func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change, error) {
 	const op = "retry"
 	ms, box, err := b.lookupQueue(op, name)
@@ -217,5 +218,27 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		ms.durables.keepAll(ctx, back.recipients)
 		return back, nil
 	}}
-	return z.checkAndRun(ctx, op, s)
+	c, err := z.checkAndRun(ctx, op, s)
+	review, result := ReviewOf(ctx), &c
+	if errors.Is(err, ErrDryRun) {
+		result = &review.Expected
+	} else if err != nil {
+		return c, err
+	}
+	if s.Most > 0 && result.Done == s.Most {
+		return c, err
+	}
+	others, failed := box.countSelected(ctx, op, s, func(m *message.Message) bool { return !wants(m) })
+	review.leave(result, others, "they are not dead letters, and have no original destination: move or remove them instead")
+	return c, cmp.Or(failed, err)
+}
+
+// countSelected counts the selected messages for which filter returns true. It reads no bodies.
+func (b *mailbox) countSelected(ctx context.Context, op string, s Selection, filter func(*message.Message) bool) (n int, err error) {
+	s.Most = 0
+	err = (&bulkOp{box: b, filter: filter}).eachSelected(ctx, op, &s, true, func(_ context.Context, page []Seen) error {
+		n += len(page)
+		return nil
+	})
+	return n, err
 }

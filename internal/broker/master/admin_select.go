@@ -122,6 +122,7 @@ func (z *bulkOp) eachSelected(ctx context.Context, op string, s *Selection, bare
 			return err
 		}
 		turn.keep(page.bytes)
+		z.gap.Merge(page.Gap)
 		if ms.handover.begun.Load() {
 			return transferError(op)
 		}

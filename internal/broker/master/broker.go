@@ -313,4 +313,5 @@ type Store interface {
 	Usage() store.Usage
 	Damage() store.Damage
 	CountHoles() (int, error)
+	CountPlaceholders(store.QueueID) (int, error)
 }

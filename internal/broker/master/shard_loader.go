@@ -3,6 +3,7 @@ package master
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"strings"
 	"time"
 
@@ -262,13 +263,15 @@ func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) erro
 		e.Bare, e.Size = true, e.Size+e.Missing
 	} else if e.Bare = p.query.Header && st.BodySize > 0; !p.query.Header {
 		e.Missing = 0
-		ok, err := l.body(p.box, e, st)
-		if err != nil && p.query.SkipUnreadable(e) {
+		switch err := l.readBody(p.box, e, st); {
+		case errors.Is(err, store.ErrLost) && p.query.Lost != nil:
+			p.query.Lost(e)
+			return nil
+		case ignoreMissing(err) != nil && p.query.SkipUnreadable(e):
 			p.skipped = err
 			return nil
-		}
-		if !ok {
-			return err // nil if the message was consumed after its header was read
+		case err != nil:
+			return ignoreMissing(err) // the message may have been consumed after its header was read
 		}
 	}
 	p.take(e)
@@ -351,16 +354,22 @@ func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *me
 
 // body loads the body of an entry. It reports false if the message is no longer in the store.
 func (l *loader) body(box *mailbox, e *queue.Entry, st *store.Stored) (bool, error) {
+	err := l.readBody(box, e, st)
+	return err == nil, ignoreMissing(err)
+}
+
+// readBody is body for a caller that needs to know why a message is missing.
+func (l *loader) readBody(box *mailbox, e *queue.Entry, st *store.Stored) error {
 	if st.BodySize == 0 {
-		return true, nil
+		return nil
 	}
 	m := e.Value.(*message.Message)
 	body, err := l.s.master.cfg.Store.Body(box.id, st)
 	if err != nil {
-		return false, ignoreMissing(err)
+		return err
 	}
 	m.Body, e.Size = l.s.master.cfg.Limits.Budget.Intern(body), e.Size+len(body)
-	return true, nil
+	return nil
 }
 
 // loaded passes a page to its requester.

@@ -115,7 +115,7 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 	box := b.at.Load()
 	q := &queue.Query{Source: s, After: b.cursor, N: min(b.credit, browsePage), Bytes: browseBytes}
 	if v := b.query; v != nil {
-		q.Header = v.Bare || v.counts && v.Match == nil
+		q.Header, q.Lost = v.Bare || v.counts && v.Match == nil, v.page.Gap.add
 		if v.counts || v.Match != nil {
 			q.N = countPage
 		}

@@ -12,6 +12,7 @@ type Seizure struct {
 	Match  func(*Entry) bool // receives entries with a Value, but possibly without a body; also called from other goroutines
 	Text   []byte            // as in Query
 	Header bool              // the bodies are not needed
+	Lost   func(*Entry)      // as in Query
 	Memory bool              // take only volatile messages
 	After  Place             // exclusive lower bound
 	UpTo   Place             // inclusive upper bound; zero means no bound
@@ -79,7 +80,7 @@ const pageBytes = 1 << 20
 
 func (m *Machine) seizeFrom(source Source, s *Seizure) {
 	end := s.end
-	m.request(&Query{Source: source, After: s.at, N: s.n, Bytes: pageBytes, Look: scanLimit, Text: s.Text, Header: s.Header, seizure: s,
+	m.request(&Query{Source: source, After: s.at, N: s.n, Bytes: pageBytes, Look: scanLimit, Text: s.Text, Header: s.Header, Lost: s.Lost, seizure: s,
 		Match: func(e *Entry) bool { return !end.Less(e.Place) && s.Match(e) }})
 }
 

@@ -29,6 +29,10 @@ type Query struct {
 	Header  bool              // the bodies are not needed
 	Entries []*Entry          // in order; the caller may read only their Place
 
+	// Lost, if not nil, is called for each matching message that the page omits because no node has a good
+	// copy of its body. It may be called from another goroutine, and more than once for a message.
+	Lost func(*Entry)
+
 	// Transient is set if Match keeps no reference to an entry or its Value. The caller may then
 	// reuse the memory of an entry that does not match, and replace the Value of one that does.
 	Transient bool

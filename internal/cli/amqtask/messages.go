@@ -185,6 +185,7 @@ func browseQueues(ctx context.Context, t *run) error {
 	if err != nil {
 		return err
 	}
+	var damaged api.Damaged
 	for _, q := range queues {
 		query := url.Values{"selector": {t.selector(expandWildcards)}, "limit": {"1000"}}
 		for more := true; more; {
@@ -202,11 +203,12 @@ func browseQueues(ctx context.Context, t *run) error {
 				}
 				t.showMessage(m)
 			}
+			damaged.Add(part.Damaged)
 			query.Set("after", part.Next)
 			more = part.Next != ""
 		}
 	}
-	return nil
+	return damaged.Err()
 }
 
 // showMessage prints a message as ActiveMQ's browse does.

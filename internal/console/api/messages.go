@@ -5,7 +5,10 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/codec/payload"
@@ -20,9 +23,10 @@ const (
 // fill converts a page, and returns its memory in bytes. It shortens a page of messages that expand greatly.
 func (out *Messages) fill(s *model.Session, page *master.Page) (memory int) {
 	out.Next, out.UpTo = string(page.Next), string(page.UpTo)
+	out.Damaged = Damaged{IDs: slices.Sorted(maps.Keys(page.Gap.IDs)), WithoutID: page.Gap.WithoutID}
 	for i := range page.Messages {
 		if memory > maxPageMemory {
-			out.Next = out.Items[i-1].Place
+			out.Next, out.Damaged.WithoutID = out.Items[i-1].Place, 0 // the last page counts them
 			break
 		}
 		m := payload.Preview(page.Messages[i].Message, previewBytes)
@@ -33,6 +37,23 @@ func (out *Messages) fill(s *model.Session, page *master.Page) (memory int) {
 		}
 	}
 	return memory
+}
+
+// Add adds the damaged messages of another page.
+func (d *Damaged) Add(other Damaged) {
+	d.IDs, d.WithoutID = append(d.IDs, other.IDs...), d.WithoutID+other.WithoutID
+}
+
+// Err returns an error that names the messages, or nil if there are none.
+func (d *Damaged) Err() error {
+	gap := master.Gap{IDs: map[string]struct{}{}, WithoutID: d.WithoutID}
+	for _, id := range d.IDs {
+		gap.IDs[id] = struct{}{}
+	}
+	if gap.Len() == 0 {
+		return nil
+	}
+	return fmt.Errorf("the list lacks %d pending messages, because %s", gap.Len(), gap)
 }
 
 // wholeMessage returns the response for one message with its whole body, and its memory in bytes.

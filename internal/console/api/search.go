@@ -109,6 +109,7 @@ func searchMessages(c *call) (any, error) {
 			}
 			var part Messages
 			memory += part.fill(c.s, &page)
+			out.Damaged.Add(part.Damaged)
 			for _, m := range part.Items {
 				m.Queue = name
 				out.Items = append(out.Items, m)

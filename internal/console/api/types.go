@@ -231,6 +231,14 @@ type Messages struct {
 	Items []Message `json:"items"`
 	Next  string    `json:"next,omitempty"` // the value of "after" for the next page; empty on the last page
 	UpTo  string    `json:"upTo"`           // pass this in a Selection to exclude messages that arrive later
+
+	Damaged Damaged `json:"damaged,omitzero"`
+}
+
+// Damaged lists the pending messages that a page omits, because no node has a good copy of them.
+type Damaged struct {
+	IDs       []string `json:"ids,omitempty"`       // the next page may repeat some of them
+	WithoutID int      `json:"withoutId,omitempty"` // the number of further messages, whose ID is lost too
 }
 
 // A Count is the number of messages that match a query.
@@ -276,7 +284,7 @@ type Selection struct {
 type Change struct {
 	Done int `json:"done"`
 	Busy int `json:"busy"` // selected messages that were skipped because consumers, transactions or other moves hold them
-	Left int `json:"left"` // selected messages that were skipped because the target would not have stored them
+	Left int `json:"left"` // selected messages that were skipped for another reason, for example because the target would not have stored them
 }
 
 // A Connection is a client connection.

@@ -372,6 +372,37 @@ func (s *Store) CountHoles() (n int, err error) {
 	return n, err
 }
 
+// CountPlaceholders returns the number of pending messages of q whose entry was given up. Load skips them.
+func (s *Store) CountPlaceholders(id QueueID) (n int, err error) {
+	ix, err := s.useIndex()
+	if err != nil {
+		return 0, err
+	}
+	defer ix.users.Done()
+	err = scan(ix.db, holeKey([]byte{inEntries}), holeKey([]byte{inEntries + 1}), func(k, _ []byte) error {
+		home, p, ok := posOfKey(k[1:])
+		if !ok || !s.isPending(id, home, p) {
+			return nil
+		}
+		placeholder, err := ix.isHole(k[1:])
+		n += int(bit(placeholder))
+		return err
+	})
+	return n, err
+}
+
+// isPending reports whether the index entry at p of home belongs to the queue id, and no later log entry has removed it.
+func (s *Store) isPending(id, home QueueID, p Pos) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	q := s.mu.queues[id]
+	if q == nil || q.home != home || p.Seq < q.head(p.Lane) {
+		return false
+	}
+	removes := func(d *delta) bool { return d != nil && d.removed(p) }
+	return !removes(q.closing) && !removes(q.active)
+}
+
 // eachHole calls f for each hole, with the messages outside the bin that need it. A message with
 // several holes is passed once.
 func (ix *index) eachHole(f func(key []byte, lost bool, owners []bodyOwner)) error {

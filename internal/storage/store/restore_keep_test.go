@@ -63,6 +63,13 @@ func TestCopyOfAPlaceholderIsKept(t *testing.T) {
 			last.expectKeptStores(1)
 		}
 		last.expectKept("store")
+		for _, q := range m.s.Queues() {
+			readable, err := m.s.Load(q.ID, Pos{}, int(q.Depth), 1<<30)
+			m.must(err)
+			if n, err := m.s.CountPlaceholders(q.ID); err != nil || n+len(readable) != int(q.Depth) {
+				t.Errorf("%s has %d messages, of which %d are readable, and %d placeholders, %v", q.Name, q.Depth, len(readable), n, err)
+			}
+		}
 	})
 }
 

@@ -26,6 +26,7 @@ export function messages(path, query) {
     history.replaceState(null, "", to(path, { selector, text }));
     look();
   } });
+  const damage = el("small");
   const meant = el("span", { class: "meant" });
   const back = button("Retry …", () => bulk("retry", "Retry", "(move back to the original destination)"), { role: "operator" });
   const turn = { before: button("Previous", () => { if (places.length > 1) places.pop(); look(); }), after: button("Next", () => { places.push(next); look(); }) };
@@ -35,7 +36,7 @@ export function messages(path, query) {
       input("Selector, e.g. color = 'red'", selector, (v) => (selector = v)), input("Body contains", text, (v) => (text = v)),
       meant, button("Move …", () => bulk("move", "Move"), { role: "operator" }), button("Copy …", () => bulk("copy", "Copy"), { role: "operator" }), back,
       button("Remove …", () => bulk("remove", "Remove"), { role: "operator", danger: true })),
-    t.root, el("p", { class: "pages" }, turn.before, " ", turn.after));
+    t.root, el("p", { class: "pages" }, turn.before, " ", turn.after, " ", damage));
   const look = () => root.dispatchEvent(new Event("now"));
   let gone = false; // the last message that was ticked is not shown any more: that must not come to mean all others …
   let taken = false; // … unless it was this page that took it
@@ -105,8 +106,14 @@ export function messages(path, query) {
     turn.before.disabled = places.length < 2;
     turn.after.disabled = !next;
     t.fill(found.items);
+    damage.textContent = damageNotice(found.damaged);
   }
   return { root, refresh };
+}
+
+/** @param {{ids?: string[], withoutId?: number}} [damaged] */
+export function damageNotice(damaged) {
+  return damaged ? `${count((damaged.ids?.length ?? 0) + (damaged.withoutId ?? 0))} damaged messages are not shown, because no node has a good copy.` : "";
 }
 
 export const preview = (b) => (b.text ?? (b.map || b.list ? JSON.stringify(b.map ?? b.list) : b.kind)).slice(0, 120);

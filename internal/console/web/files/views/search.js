@@ -3,7 +3,7 @@
 import { button, el, to } from "../dom.js";
 import { get } from "../api.js";
 import { bytes, moment } from "../format.js";
-import { preview, state } from "../messages.js";
+import { damageNotice, preview, state } from "../messages.js";
 import { table } from "../table.js";
 
 const pageSize = 50;
@@ -37,7 +37,7 @@ export function messageSearch(path, query, { route, fixed = {}, fields = {}, col
   function start() {
     t.root.hidden = more.hidden = true;
     progress.textContent = "";
-    return { query: { ...fixed, ...Object.fromEntries(inputs.map((i) => [i.name, i.value])) }, items: /** @type {any[]} */ ([]), after: "", wanted: pageSize, done: false };
+    return { query: { ...fixed, ...Object.fromEntries(inputs.map((i) => [i.name, i.value])) }, items: /** @type {any[]} */ ([]), damage: "", after: "", wanted: pageSize, done: false };
   }
 
   /** @param {Event} event */
@@ -54,12 +54,13 @@ export function messageSearch(path, query, { route, fixed = {}, fields = {}, col
     const part = await get(route, { ...mine.query, after: mine.after, limit: mine.wanted - mine.items.length });
     if (mine !== run) return;
     mine.items.push(...part.items);
+    mine.damage = damageNotice(part.damaged) || mine.damage;
     mine.after = part.next;
     mine.done = !part.next;
     t.fill(mine.items);
     t.root.hidden = searching() && !mine.items.length;
     more.hidden = mine.done || searching();
-    progress.textContent = searching() ? "Searching …" : "";
+    progress.textContent = searching() ? "Searching …" : mine.damage;
     if (searching()) look();
   }
   return { root, refresh };
