@@ -33,6 +33,7 @@ const salvageAdvice = "after this restore, to list the messages that only a form
 type restoreRun struct {
 	keys        []age.Identity
 	allowDamage bool
+	replace     bool
 }
 
 func restoreCommand() *cobra.Command {
@@ -47,6 +48,10 @@ Run the command on one node only. When that node starts, it is the first node of
 with all data of the backup. Start the other nodes with empty stores, and they catch up. A node
 that still has its old store cannot join.
 
+The restored node does not serve while it reaches a node of the original cluster, and it never
+stops such a node. If the original cluster is given up but its stores still exist, add --replace.
+Its nodes then stop for good when they meet the restored cluster, instead of serving beside it.
+
 --until restores an earlier point in time, if the backup's log covers it.
 
   quorate restore /backup/orders --config conf/activemq.xml
@@ -54,9 +59,8 @@ that still has its old store cannot join.
   quorate restore /backup/orders --store data/leveldb --until 90m
 
 If several restored nodes start together, none accepts clients: move the stores of all but one
-away. A later restore that starts while the first node is down takes precedence. Times have a
-resolution of one second, and a node that restarts loses the times of the entries that it has
-written since the last backup run.`,
+away. Times have a resolution of one second, and a node that restarts loses the times of the
+entries that it has written since the last backup run.`,
 		Args: cobra.ExactArgs(1),
 	}
 	s := socketsOf(c)
@@ -65,6 +69,7 @@ written since the last backup run.`,
 	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; the default is the brokerName in the configuration")
 	var o restoreRun
 	c.Flags().BoolVar(&o.allowDamage, "allow-damage", false, "restore the intact messages of a damaged backup")
+	c.Flags().BoolVar(&o.replace, "replace", false, "stop the nodes of the original cluster for good if they return")
 	identities := identityFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		u, err := parseUntil(*until, time.Now())
@@ -172,7 +177,7 @@ func earlierUnrelatedCopy(all []*backup.Copy, from *backup.Copy) *backup.Copy {
 }
 
 func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index, dir string) error {
-	from.Identities, from.AllowDamage = o.keys, o.allowDamage
+	from.Identities, from.AllowDamage, from.Replaces = o.keys, o.allowDamage, o.replace
 	if err := backup.Vacant(vfs.Default, dir); err != nil { // the advice must not seem to describe an existing store
 		return err
 	}

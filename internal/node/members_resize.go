@@ -164,11 +164,11 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 // it must not choose the stores to discard. "cluster status --complete" looks for the words "has the
 // store of another cluster".
 func (n *Node) otherClusterNotes(st *replica.Status) (notes []string) {
-	undecided := false // a recovery has already chosen between clusters with a common history
+	undecided := false
 	for _, s := range st.Strangers {
 		if !rejoined(st, s.Seat, s.Address) && !n.unrelated(s) {
 			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster", s.Seat, s.Address))
-			undecided = undecided || !s.Kin
+			undecided = undecided || !s.Settled
 		}
 	}
 	if !undecided {

@@ -139,7 +139,7 @@ func TestOtherClusterNotes(t *testing.T) {
 	if len(notes) != 2 || notes[0] != "a at a:1 has the store of another cluster" || !strings.Contains(notes[1], "compare their queues") {
 		t.Errorf("got %q", notes)
 	}
-	if notes = n.otherClusterNotes(&replica.Status{Strangers: []replica.Stranger{{ID: 2, Kin: true}}}); len(notes) != 1 {
+	if notes = n.otherClusterNotes(&replica.Status{Strangers: []replica.Stranger{{ID: 2, Kin: true, Settled: true}}}); len(notes) != 1 {
 		t.Errorf("got %q for a former node", notes)
 	}
 }

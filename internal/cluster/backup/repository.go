@@ -67,6 +67,7 @@ type Copy struct {
 
 	Identities  []age.Identity // private keys, which the caller sets to read an encrypted backup
 	AllowDamage bool           // lets Restore accept damaged tables, and records that were already damaged on the node
+	Replaces    bool           // the restored cluster stops the nodes of the original cluster for good
 	Unreadable  int            // messages of damaged tables that Restore has given up; the archived log may remove some
 
 	dir          string

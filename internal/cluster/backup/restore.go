@@ -130,7 +130,11 @@ func (c *Copy) Restore(ctx context.Context, fsys vfs.FS, dir string, upTo wal.In
 	if err := disk.SyncDir(fsys, dir); err != nil {
 		return err
 	}
-	if err := replica.Refound(fsys, dir, [16]byte(old)); err != nil {
+	refound := replica.RefoundBeside
+	if c.Replaces {
+		refound = replica.Refound
+	}
+	if err := refound(fsys, dir, [16]byte(old)); err != nil {
 		return err
 	}
 	return errors.Join(fsys.RemoveAll(tmp), disk.SyncDir(fsys, dir))

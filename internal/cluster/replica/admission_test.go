@@ -309,3 +309,28 @@ func TestOpenClusterCloses(t *testing.T) {
 		c.wantShutOut(c.hosts[3])
 	})
 }
+
+// A test restore serves while the original cluster is down. The original cluster still serves afterwards.
+func TestRestoreBesideFencesNobody(t *testing.T) {
+	inCluster(t, 4, func(t *testing.T, c *cluster) {
+		test := c.hosts[3]
+		c.seats, c.hosts = 3, c.hosts[:3]
+		c.bootstrap()
+		c.confirm(5)
+		c.converge()
+		original := c.leader().node.Table().Cluster
+		c.closeAll()
+		test.mem, test.ownChecker = c.hosts[0].mem.Cut(memdisk.Loss{Journal: true, Kept: 100, RNG: c.rng}), newChecker()
+		if err := errors.Join(test.mem.Remove("/node/IDENTITY"), RefoundBeside(test.mem, "/node", original)); err != nil {
+			t.Fatal(err)
+		}
+		test.start()
+		defer test.close()
+		c.eventually("the restored node serves", test.serves)
+		for _, h := range c.hosts[1:] {
+			h.start()
+			c.eventually("the clusters meet", func() bool { return len(h.node.Status().Strangers) == 1 })
+		}
+		c.confirm(1)
+	})
+}

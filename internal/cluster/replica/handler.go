@@ -55,10 +55,10 @@ func (h *handler) Admit(p link.Hello) error {
 		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {
 			return fmt.Errorf("an operator recovered a new cluster from one store, but a node of the former cluster is still running (the nodes are at %s and %s): only one of the two clusters can serve", n.address, p.Address)
 		}
-		if seat.Succeeds(self.Cluster, p.Cluster) {
+		if seat.Fences(self.Cluster, p.Cluster) {
 			return fmt.Errorf("peer at %s has a store from the former cluster, which a recovery has replaced: move the store directory of %s away, and restart the node that used that directory", p.Address, p.Seat)
 		}
-		if seat.Succeeds(p.Cluster, self.Cluster) {
+		if seat.Fences(p.Cluster, self.Cluster) {
 			return fmt.Errorf("peer at %s belongs to a recovered cluster, which has replaced the cluster of node %s: move the store directory of %s away, and restart the node that used that directory", p.Address, n.cfg.Seat, n.cfg.Seat)
 		}
 		return fmt.Errorf("peer at %s belongs to cluster %x, but this node belongs to cluster %x: their stores cannot be merged, so only one can be kept", p.Address, p.Cluster, self.Cluster)

@@ -21,6 +21,7 @@ type Stranger struct {
 	Seat    string
 	Address string
 	Kin     bool // its store and this node's store descend from the same cluster
+	Settled bool // a recovery has replaced one of the two clusters with the other
 	Waiting bool // it was also restored or recovered, and has not served yet
 }
 
@@ -60,7 +61,8 @@ func (r *refusals) list(own [16]byte) []Stranger {
 	var out []Stranger
 	for id, s := range r.foreign {
 		if s.current() {
-			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own), Waiting: s.peer.Empty})
+			settled := seat.Fences(s.peer.Cluster, own) || seat.Fences(own, s.peer.Cluster)
+			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own), Settled: settled, Waiting: s.peer.Empty})
 		} else {
 			delete(r.foreign, id)
 		}

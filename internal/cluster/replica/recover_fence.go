@@ -71,7 +71,7 @@ func (l *loop) seekingSuccessor() bool {
 // Fence removes the node from raft, now and at every later start, if the given cluster serves and is a
 // successor of the node's cluster. Fence waits for the disk.
 func (n *Node) Fence(cluster [16]byte) {
-	if seat.Succeeds(cluster, n.self.get().Cluster) {
+	if seat.Fences(cluster, n.self.get().Cluster) {
 		n.retire()
 	}
 }

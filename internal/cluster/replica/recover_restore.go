@@ -28,12 +28,21 @@ func ClusterOf(membership []byte) ([16]byte, error) {
 // cluster old. The new cluster starts with one voter and adds empty nodes. dir must not have an
 // identity yet. The identity is the commit point.
 func Refound(fs vfs.FS, dir string, old [16]byte) error {
+	return refound(fs, dir, old, seat.Successor(old, time.Now()))
+}
+
+// RefoundBeside is like Refound, but the new cluster never fences the members of the old one.
+func RefoundBeside(fs vfs.FS, dir string, old [16]byte) error {
+	return refound(fs, dir, old, seat.Offshoot(old, time.Now()))
+}
+
+func refound(fs vfs.FS, dir string, old, next [16]byte) error {
 	if _, err := seat.LoadIdentity(fs, dir); !isNotExist(err) {
 		return errors.Join(fmt.Errorf("%s already has an identity: %w", dir, ErrFounded), err)
 	}
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	ident := seat.NewIdentity("")
-	ident.Cluster = seat.Successor(old, time.Now())
+	ident.Cluster = next
 	if err := n.writeRecovery(recoveryRecord{next: ident.Cluster, former: old}); err != nil {
 		return err
 	}

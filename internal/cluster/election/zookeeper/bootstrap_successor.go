@@ -80,7 +80,7 @@ func (d *Driver) checkSuperseded(t *tree, st *replica.Status) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.succeeded = proved && st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)
+	d.mu.succeeded = proved && st.Table != nil && seat.Fences(record.Cluster, st.Table.Cluster)
 }
 
 // provesDescent reports whether the record of a cluster was written with the secret of the table own, if

@@ -17,11 +17,34 @@ import (
 // A bootstrapped cluster has a random ID. Its checksum does not match, and it counts as the oldest
 // of its family. If an operator recovers from one store and later from another, the later recovery
 // wins. Otherwise both clusters would serve.
-const family = 5
+//
+// A restored backup may be only a test. Its random part therefore begins with offshoot, unless the
+// operator has asked to replace the original cluster.
+const (
+	family   = 5
+	offshoot = "\xc0\x91"
+)
 
 // Successor returns the ID for a cluster that is recovered from a store of the cluster of.
 func Successor(of [16]byte, now time.Time) [16]byte {
 	next := NewCluster()
+	for isOffshoot(next) {
+		next = NewCluster()
+	}
+	return descendant(next, of, now)
+}
+
+// Offshoot is like Successor, but the new cluster fences no other.
+func Offshoot(of [16]byte, now time.Time) [16]byte {
+	next := NewCluster()
+	copy(next[family+4:], offshoot)
+	return descendant(next, of, now)
+}
+
+func isOffshoot(c [16]byte) bool { return bytes.HasPrefix(c[family+4:], []byte(offshoot)) }
+
+// descendant writes the family of a cluster and the time into a random ID.
+func descendant(next, of [16]byte, now time.Time) [16]byte {
 	if of == ([16]byte{}) {
 		return next
 	}
@@ -36,6 +59,9 @@ func Successor(of [16]byte, now time.Time) [16]byte {
 func Succeeds(a, b [16]byte) bool {
 	return Related(a, b) && recoveredAt(a) > 0 && cmp.Or(cmp.Compare(recoveredAt(a), recoveredAt(b)), bytes.Compare(a[:], b[:])) > 0
 }
+
+// Fences reports whether the members of cluster b must stop for good when they meet cluster a.
+func Fences(a, b [16]byte) bool { return Succeeds(a, b) && !isOffshoot(a) }
 
 // Related reports whether two different clusters descend from the same cluster.
 func Related(a, b [16]byte) bool {

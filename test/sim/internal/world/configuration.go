@@ -24,7 +24,11 @@ func (h *host) sources() config.Sources {
 			flags["clients"], flags["drain-delay"] = "all", "100ms"
 		}
 	}
-	return config.Sources{File: configFile, Flags: flags, Environ: []string{"QUORATE_SECURITY_TOKEN=the secret of the simulation"}}
+	src := config.Sources{File: configFile, Flags: flags}
+	if w.hasToken() {
+		src.Environ = []string{"QUORATE_SECURITY_TOKEN=the secret of the simulation"}
+	}
+	return src
 }
 
 // configuration returns the host's activemq.xml.

@@ -67,6 +67,9 @@ func Run(c Control, story *Story) {
 	w.Preempt(w.preemption)
 	w.resetNetwork()
 	go w.collect()
+	if !w.hasToken() {
+		go w.approveNodes()
+	}
 	for _, h := range w.allHosts() {
 		// With one latency for all clients, the model sees events in the order in which they were sent.
 		w.net.Delay(clientHost, h.name, w.latency[0], w.latency[0])
