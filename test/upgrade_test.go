@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -39,8 +40,8 @@ func newClusterOf(t *testing.T, binary string, setup proc.Setup) *proc.Cluster {
 	return c
 }
 
-// TestUpgrade upgrades a cluster of the last release node by node and then downgrades it, with a
-// populated store and under load.
+// TestUpgrade upgrades all nodes but one of a cluster of the last release, downgrades them, and then
+// upgrades the whole cluster, with a populated store and under load.
 func TestUpgrade(t *testing.T) {
 	released := lastRelease(t)
 	for _, clients := range []string{"master", "all"} {
@@ -59,7 +60,7 @@ func TestUpgrade(t *testing.T) {
 // releasedLevel is the highest format level of the last release.
 const releasedLevel = 7
 
-// upgradeAndReturn does both rolling restarts. With lowLevel, the cluster's log begins below
+// upgradeAndReturn does the rolling restarts. With lowLevel, the cluster's log begins below
 // releasedLevel, like that of a cluster which was itself upgraded to the last release.
 func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel bool) {
 	ctx := timeout(t, 15*time.Minute)
@@ -81,8 +82,12 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 		AMQP:     load.OpenWire{Addrs: c.AMQP(), Share: 0.3},
 	})
 	defer traffic.Stop()
-	for _, binary := range []string{currentBinary, released} {
-		rollOut(ctx, t, c, traffic, binary)
+	allButOne := c.Nodes[:len(c.Nodes)-1]
+	for _, step := range []struct {
+		nodes  []*proc.Node
+		binary string
+	}{{allButOne, currentBinary}, {allButOne, released}, {c.Nodes, currentBinary}} {
+		rollOut(ctx, t, c, step.nodes, traffic, step.binary)
 		for _, violation := range traffic.Judge(ctx) {
 			t.Error(violation)
 		}
@@ -90,8 +95,8 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 	}
 	traffic.Stop()
 
-	if level := loggedLevel(ctx, t, c); level != releasedLevel {
-		t.Errorf("the cluster ends at format level %d, want %d", level, releasedLevel)
+	if level := loggedLevel(ctx, t, c); level != store.FormatLevel {
+		t.Errorf("the cluster ends at format level %d, want %d", level, store.FormatLevel)
 	}
 	for _, n := range c.Nodes {
 		if line := n.Log.Find(0, "| ERROR |"); line != "" {
@@ -100,9 +105,9 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 	}
 }
 
-// rollOut restarts each node with the binary and then makes it the master. The cluster serves the
+// rollOut restarts each of the nodes with the binary and then makes it the master. The cluster serves the
 // traffic in every state on the way.
-func rollOut(ctx context.Context, t *testing.T, c *proc.Cluster, traffic *load.Streams, binary string) {
+func rollOut(ctx context.Context, t *testing.T, c *proc.Cluster, nodes []*proc.Node, traffic *load.Streams, binary string) {
 	serve := func() {
 		t.Helper()
 		if err := traffic.Confirmed(ctx, 100); err != nil {
@@ -110,12 +115,12 @@ func rollOut(ctx context.Context, t *testing.T, c *proc.Cluster, traffic *load.S
 		}
 	}
 	serve()
-	for i, n := range c.Nodes {
+	for i, n := range nodes {
 		replace(ctx, t, c, n, binary)
 		serve()
 		handOverTo(ctx, t, c, n)
 		serve()
-		if i == 0 { // the other nodes still run the other binary, so one of them must continue this master's log
+		if i == 0 { // another node, which can run the other binary, must continue this master's log
 			if err := n.Kill(); err != nil {
 				t.Fatal(err)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/recovery"
 	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/security/protection"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -87,5 +88,9 @@ func describeRestored(from *backup.Copy, dir string, at wal.Index) (contents str
 		return fmt.Sprintf("the number of messages is unknown: %v", err), end
 	}
 	u := s.Usage()
-	return fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs), end
+	contents = fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs)
+	if required := protection.In(protection.Required, s.Record); len(required) > 0 {
+		contents += "\nthe restored cluster " + required.Requirement()
+	}
+	return contents, end
 }

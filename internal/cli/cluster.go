@@ -24,7 +24,7 @@ import (
 
 func clusterCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, or recover from lost nodes"}
-	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
+	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), clusterLiftCommand(), podCommand())
 	return c
 }
 
@@ -229,6 +229,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 		}
 	}
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
+	fmt.Fprint(out, requiredLine(st.Requires))
 	printIntegrity(out, &st)
 	if encrypted(st) {
 		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)

@@ -208,6 +208,9 @@ func (r *recoverRun) printReport(p *recovery.Report) error {
 		fmt.Fprintf(r.out, " No intact store was given for %s.", strings.Join(p.Missing, ", "))
 	}
 	fmt.Fprintf(r.out, "\n\n%s\n", describeLoss(p))
+	if len(p.Requires) > 0 {
+		fmt.Fprintf(r.out, "The recovered cluster %s.\n", p.Requires.Requirement())
+	}
 	if !p.Complete || p.Diverged {
 		fmt.Fprint(r.out, missingSubscriptions)
 	}

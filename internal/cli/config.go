@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +29,8 @@ setting, ignored or refused, with its line number and the reason. The command al
 files in the conf directory, and shows whether each one is read.
 
 The exit status is 1 if anything is refused. A node cannot start with such a file. With --strict,
-it is also 1 if a setting is ignored, as a misspelt one is, or has a warning.`,
+it is also 1 if a setting is ignored, as a misspelt one is, or has a warning, or if FILE
+lacks logins or permissions that the cluster of the running node requires.`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.Flags().StringArrayP("define", "D", nil, "set ${name} in the file with `name=value`; may be repeated")
@@ -40,12 +42,12 @@ it is also 1 if a setting is ignored, as a misspelt one is, or has a warning.`,
 			return err
 		}
 		s := settings{file: args[0], define: defs, set: c.Flags()}
-		return configCheck(c.OutOrStdout(), &s, *quiet, *strict)
+		return configCheck(c.Context(), c.OutOrStdout(), &s, *quiet, *strict)
 	}
 	return c
 }
 
-func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
+func configCheck(ctx context.Context, out io.Writer, s *settings, quiet, strict bool) error {
 	cfg, report, err := s.load(nil)
 	_, refused := errors.AsType[*config.RefusedError](err)
 	if err != nil && !refused {
@@ -87,6 +89,12 @@ func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
 		fmt.Fprintln(out, line)
 	}
 	fmt.Fprintln(out, cfg.Store.Guarantee())
+	if err := checkRequired(ctx, cfg); err != nil {
+		if strict {
+			return err
+		}
+		fmt.Fprintln(out, paint.colour(red, err.Error()))
+	}
 	if n := len(report.Warnings()); strict && n > 0 {
 		return fmt.Errorf("--strict: %d settings are ignored or have warnings", n)
 	}

@@ -21,7 +21,7 @@ func TestConfigCheckNamesEntriesForConsumerQueues(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	if err := configCheck(&out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
+	if err := configCheck(t.Context(), &out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
 		t.Fatal(err)
 	}
 	const want = "activemq.xml:4: sam can create the queues Consumer.shop.VirtualTopic.> only"

@@ -66,6 +66,7 @@ func TestStartWarnsOfOmittedLogins(t *testing.T) {
 			t.Setenv("ACTIVEMQ_CONNECTION_USER", "ann")
 			t.Setenv("ACTIVEMQ_CONNECTION_PASSWORD", "own")
 			must(t, start...)
+			must(t, "cluster", "lift", "--yes", "--data", data)
 			must(t, "stop", "--data", data)
 		})
 		if out, _, code := quorate(t, start...); code != 0 || !strings.Contains(out, "of its last start: the logins") {

@@ -11,7 +11,11 @@
 //	/api/v1/…       the JSON API of package api, for all other operations
 package console
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorate/quorate/internal/security/protection"
+)
 
 // Role is a node's current role, as shown to operators.
 type Role string
@@ -54,6 +58,8 @@ type Status struct {
 	ConfiguredReplicas int    `json:"configuredReplicas,omitempty"`
 	Quorum             int    `json:"quorum"`
 	Guarantee          string `json:"guarantee"` // the durability guarantee of a confirmed message
+
+	Requires protection.Set `json:"requires,omitempty"` // what a node needs to serve clients: logins, permissions or both
 
 	Term      uint64 `json:"term"`
 	Position  uint64 `json:"position"`  // last entry of this node's log

@@ -220,7 +220,7 @@ func (w *accessWatch) checkComplete(cfg *config.Config) error {
 			return fmt.Errorf("%s is no longer readable", f)
 		}
 	}
-	return nil
+	return w.n.checkProtectionsKept(cfg.Access)
 }
 
 // applyGuard puts new logins and permissions into effect, including for open connections. It

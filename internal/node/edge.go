@@ -126,7 +126,7 @@ func (e *edgeRole) checkMaster() (served bool, due time.Time) {
 	switch {
 	case why == "":
 		return true, time.Time{}
-	case n.hasFailed(&st), e.lacksLogins():
+	case n.hasFailed(&st), e.lacksLogins(), n.checkProtections() != nil:
 		n.log.Warn("Closing the client ports and connections: " + why)
 	case time.Since(e.lostAt) < hold:
 		return false, e.lostAt.Add(hold)

@@ -38,6 +38,9 @@ func (n *Node) masterForEdge(st *replica.Status) (leadership, error) {
 	case st.Leader == 0:
 		return leadership{}, errNoMaster
 	}
+	if err := n.checkProtections(); err != nil {
+		return leadership{}, err
+	}
 	return leadership{st.Leader, st.Term}, nil
 }
 

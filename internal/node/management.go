@@ -115,7 +115,17 @@ func (m *management) dialOnce(ctx context.Context, member string) (stream net.Co
 	if _, err := n.masterBroker(); err == nil && toMaster {
 		return nil, false, nil
 	}
+	if toMaster && forward.CallerOf(ctx).Port != forward.Socket {
+		if err := n.checkProtections(); err != nil {
+			return nil, false, err
+		}
+	}
 	st := n.replica.Status()
+	if member == forward.Elected {
+		if member = masterOf(&st); member == "" {
+			return nil, !quorumLost(st), errors.New("no master is elected")
+		}
+	}
 	if member == st.Seat && !toMaster {
 		return nil, false, nil
 	}

@@ -46,6 +46,9 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*masterRole,
 	if err := n.commitTermRecord(ctx, st, r.edges); err != nil {
 		return nil, err
 	}
+	if err := n.checkProtections(); err != nil { // only now has this node applied all earlier entries
+		return nil, err
+	}
 	n.reload.promotion.Lock()
 	defer n.reload.promotion.Unlock()
 	n.storeStopped = false
@@ -58,6 +61,10 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*masterRole,
 	guard := n.guard.Load()
 	if err := r.broker.Start(ctx); err != nil {
 		return nil, promotionError("start the broker", err)
+	}
+	if err := n.recordProtections(ctx, st.Term); err != nil {
+		r.stop(broker.ErrUnknown)
+		return nil, err
 	}
 	if err := r.admitEdges(ctx); err != nil {
 		r.stop(broker.ErrUnknown)
@@ -141,7 +148,7 @@ func (n *Node) raiseLimits(b *store.Batch) {
 }
 
 // commitTermRecord proposes the term record, the leader's first log entry, and waits until it is
-// applied. Without a quorum the record is never applied, so a stop request also limits the wait.
+// applied.
 func (n *Node) commitTermRecord(ctx context.Context, st replica.Status, edges edgePlan) error {
 	var b store.Batch
 	b.BeginTerm(st.Term, uint64(st.ID), n.env.Now().UnixMilli())
@@ -149,8 +156,14 @@ func (n *Node) commitTermRecord(ctx context.Context, st replica.Status, edges ed
 		master.MarkTerm(&b, edges.masterID, edges.gated)
 	}
 	n.raiseLimits(&b)
+	return n.commit(ctx, st.Term, &b)
+}
+
+// commit proposes a batch in the given term, and waits until it is applied. Without a quorum it is never
+// applied, so a stop request also limits the wait.
+func (n *Node) commit(ctx context.Context, term uint64, b *store.Batch) error {
 	applied := make(chan error, 1)
-	n.storeForTerm(st.Term).Propose(&b, func(_ store.Result, err error) { applied <- err })
+	n.storeForTerm(term).Propose(b, func(_ store.Result, err error) { applied <- err })
 	stopped, cancel := untilClosed(context.Background(), n.stop, promotionGrace)
 	defer cancel()
 	select {

@@ -68,6 +68,8 @@ type Node struct {
 	checks    checkResults
 	verifying atomic.Pointer[verifyJob] // nil unless this node takes part in a verification
 
+	requiring sync.Mutex // held from reading the records of the protections until their change is applied
+
 	tokenKeys *oauth.Cache // signing keys of token issuers
 
 	otherSiteNote atomic.Pointer[string] // set by watchOtherSite
@@ -194,6 +196,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("daily verification", n.verifyDaily)
 	run("copies", n.backups.Run)
 	run("logins and permissions", n.watchAccess)
+	run("required protections", n.watchProtections)
 	for _, c := range n.certificates() {
 		run("certificates", func(ctx context.Context) error { c.Watch(ctx, n.log); return nil })
 	}

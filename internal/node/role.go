@@ -26,6 +26,8 @@ type roleLoop struct {
 	replicas    int        // cluster size that was last logged
 	outage      outage
 	aloneReason string // result of whyAlone that was last logged
+
+	recheck <-chan time.Time // not nil while this node leads without a required protection
 }
 
 // runRoleLoop runs until ctx is done or a graceful stop is complete.
@@ -41,6 +43,7 @@ func (n *Node) runRoleLoop(ctx context.Context) {
 		select {
 		case <-changed:
 		case <-f.outage.due():
+		case <-f.recheck:
 		case err := <-f.connectorErr():
 			f.stepDown(ctx, err)
 		case err := <-n.failed:
@@ -71,12 +74,19 @@ func (f *roleLoop) reconcile(ctx context.Context, st replica.Status) {
 	if f.master != nil && (!leads || st.Term != f.master.term) {
 		f.demote(st, broker.ErrUnknown)
 	}
+	f.recheck = nil
 	if leads || st.Leader == 0 || st.Leader == st.ID {
 		f.stopSlave()
 	} else if f.leader != st.Leader {
 		f.stopSlave()
 		f.leader = st.Leader
 		f.n.logLine(logging.SlaveStarted)
+	}
+	if leads && f.n.checkProtections() != nil {
+		f.demote(st, broker.ErrUnknown)
+		f.n.leaveToProtected(ctx, &st)
+		f.recheck = time.After(protectionPeriod)
+		return
 	}
 	if !leads || f.master != nil {
 		return
@@ -111,6 +121,9 @@ func (f *roleLoop) promote(ctx context.Context, st replica.Status, noMasterSince
 		n.announcePreference()
 		n.driver.Announce("tcp://"+n.replica.Address(), true)
 		n.log.Info("Clients are accepted", "after", time.Since(began).Round(time.Microsecond), "term", st.Term)
+	case errors.Is(err, errUnprotected):
+		f.recheck = time.After(0)
+		fallthrough
 	case errors.Is(err, errLeadershipLost), errors.Is(err, context.Canceled):
 		n.logLine(logging.Demoted)
 		n.logLine(logging.MasterStopped)

@@ -72,10 +72,11 @@ func (n *Node) Status() console.Status {
 	s.Bridges = networks.status()
 	s.Clients = n.clientsConnectTo(&st, serving)
 	n.addEdges(&s, &st)
+	n.addProtections(&s)
 	n.addReports(&s, &st)
 	s.Store = n.storeStatus()
 	s.Failovers = n.metrics.failovers()
-	if st.Unfit != "" {
+	if st.Unfit != "" && st.Unfit != s.Reason {
 		s.Notes = append(s.Notes, "this node is not eligible for election: "+st.Unfit)
 	}
 	s.Notes = append(s.Notes, n.memberNotes(&st)...)

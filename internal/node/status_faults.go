@@ -87,14 +87,16 @@ func (n *Node) clientsConnectTo(st *replica.Status, serving bool) []string {
 
 // These parts of a report are not in a node's own fingerprint, so no node compares them.
 const (
-	partClients = ",client URLs="
-	partVersion = ",version="
-	anyHost     = "*" // stands for the host of the node's replication address
+	partClients     = ",client URLs="
+	partVersion     = ",version="
+	partProtections = ",protections="
+	anyHost         = "*" // stands for the host of the node's replication address
 )
 
 // reportedSettings returns the text for replica.Config.Settings.
 func (n *Node) reportedSettings() string {
-	return n.fingerprint.String() + partVersion + cmp.Or(n.version, "unknown") + partClients + strings.Join(n.connectorURLs(anyHost), " ")
+	return n.fingerprint.String() + partVersion + cmp.Or(n.version, "unknown") +
+		partProtections + n.guard.Load().Protections().String() + partClients + strings.Join(n.connectorURLs(anyHost), " ")
 }
 
 // reported returns one part of a peer's reportedSettings, or "".

@@ -138,6 +138,11 @@ func (n *Node) awaitCandidate(ctx context.Context, to string) (replica.ID, error
 	if err != nil {
 		return 0, err
 	}
+	for _, p := range st.Peers {
+		if lacking := n.lackedBy(&p); p.ID == target && len(lacking) > 0 {
+			return 0, fmt.Errorf("%s cannot be master, because it lacks the %s that the cluster requires: %s", to, lacking, lacking.Remedy())
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(transferTimeout))
 	defer cancel()
 	err = n.replica.CanTransfer(target)

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/protection"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -28,6 +29,8 @@ type Report struct {
 	Complete bool       `json:"complete"`           // the best store has every confirmed entry
 	GivenUp  bool       `json:"givenUp"`            // an earlier recovery has replaced this cluster with another cluster
 	Diverged bool       `json:"diverged,omitempty"` // the cluster continued without the best store
+
+	Requires protection.Set `json:"requires,omitempty"` // what a node of the recovered cluster needs to serve clients
 
 	End replica.Landmark `json:"-"` // the last entry of the best store; zero if that store may lack earlier messages
 
@@ -109,7 +112,7 @@ func newReport(fsys FS, best *Store, fresh string, all []*Store) (r *Report, err
 	if err := s.Failed(); err != nil { // no reason to refuse, because a running node can repair more damage
 		best.Damage, r.Complete = cmp.Or(best.Damage, "the log cannot be applied completely: "+err.Error()), false
 	}
-	r.Messages = pending(s)
+	r.Messages, r.Requires = pending(s), protection.In(protection.Required, s.Record)
 	if r.Newest, err = newest(s); err != nil {
 		return nil, err
 	}

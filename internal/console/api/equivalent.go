@@ -101,6 +101,8 @@ var equivalents = map[string]Equivalent{
 
 	"POST /cluster/transfer":     {Do: "transfer", Own: true},
 	"POST /cluster/drain":        {Do: "drain", Own: true},
+	"POST /cluster/lift":         {Do: model.LiftAction, Own: true},
+	"DELETE /cluster/lift":       {Do: model.UndoLiftAction, Own: true},
 	"POST /cluster/verify":       {Do: "verify", Own: true},
 	"DELETE /cluster/drain":      {Do: "undo drain", Own: true},
 	"GET /configuration/diff":    {Do: "compare the configuration", Own: true},

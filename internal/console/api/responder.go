@@ -29,7 +29,7 @@ func needsMaster(path string) bool {
 	return path == "/cluster/transfer" || !slices.ContainsFunc(ownPaths, func(own string) bool { return strings.HasPrefix(path+"/", own+"/") })
 }
 
-// Responder returns the member that has to answer a request: a member's name, "master", or "" for the
+// Responder returns the member that has to answer a request: a member's name, "master", "elected", or "" for the
 // node that has received it.
 func Responder(req *http.Request) string {
 	_, pattern := describer().Handler(req)
@@ -39,6 +39,9 @@ func Responder(req *http.Request) string {
 	}
 	if needsMaster(path) {
 		return forward.Master
+	}
+	if path == liftPath {
+		return forward.Elected
 	}
 	var owner string
 	if id, ok := strings.CutPrefix(req.URL.Path, prefix+"/copies/"); ok {

@@ -28,6 +28,9 @@ import (
 // Master stands for the serving master where a member's name is expected.
 const Master = "master"
 
+// Elected stands for the node that has won the last election, even if it serves no clients.
+const Elected = "elected"
+
 const (
 	callerHeader  = "Quorate-Caller"
 	lingerTimeout = 30 * time.Second // for the other node to close the stream after the response

@@ -24,7 +24,7 @@ func (m *Model) Reach(ctx context.Context, member string) (net.Conn, error) {
 	if m.Dial != nil {
 		return m.Dial(ctx, member)
 	}
-	if member != forward.Master && member != m.Status().Node {
+	if member != forward.Master && member != forward.Elected && member != m.Status().Node {
 		return nil, fmt.Errorf("%w: this node has no connection to %.100q", ErrUnavailable, member)
 	}
 	return nil, nil

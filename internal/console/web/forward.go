@@ -49,7 +49,7 @@ func forwarded(m *model.Model, w http.ResponseWriter, r *http.Request) bool {
 		if err = forward.Pass(w, r, stream); err == nil {
 			return true
 		}
-		if member == forward.Master {
+		if member == forward.Master || member == forward.Elected {
 			member = "the master"
 		}
 		status, err = http.StatusServiceUnavailable, fmt.Errorf("the connection to %s was lost before the answer arrived (%w): %s", member, err, model.UnknownOutcome)

@@ -296,7 +296,7 @@ func spillFiles(t *testing.T, fs vfs.FS) (bytes int64) {
 
 // reclaim works even if the spill's index was discarded before the call.
 func TestReclaimWithoutIndex(t *testing.T) {
-	s := openTestSpill(t, SpillOptions{})
+	s := openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
 	if err := s.Append(1, SpillPlace{Seq: 1}, []byte("h"), []byte("b")); err != nil {
 		t.Fatal(err)
 	}
