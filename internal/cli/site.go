@@ -135,21 +135,23 @@ Without --force, it reads the whole store, and also refuses if a file is damaged
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
-		if err := awaitMaster(ctx, clients[0]); err != nil {
+		st, err := awaitMaster(ctx, clients[0])
+		if err != nil {
 			return err
 		}
+		fmt.Fprint(c.OutOrStdout(), requiredLine(st.Requires))
 		return printResult(c, "%s is now master", answers[0].Node)
 	}
 	return c
 }
 
 // awaitMaster waits until a promoted node has restarted and is master.
-func awaitMaster(ctx context.Context, node *console.Client) error {
+func awaitMaster(ctx context.Context, node *console.Client) (console.Status, error) {
 	reason := "it is restarting"
 	for {
 		st, err := node.Status(ctx)
 		if err == nil && st.Role == console.Master {
-			return nil
+			return st, nil
 		}
 		if err == nil && st.Reason != "" {
 			reason = st.Reason
@@ -157,7 +159,7 @@ func awaitMaster(ctx context.Context, node *console.Client) error {
 			reason = "it is not running: see its log"
 		}
 		if timing.Sleep(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("the node was promoted but is not serving yet: %s", printable(reason))
+			return st, fmt.Errorf("the node was promoted but is not serving yet: %s", printable(reason))
 		}
 	}
 }
