@@ -43,6 +43,7 @@ type fixture struct {
 	t       *testing.T
 	guard   atomic.Pointer[access.Guard]
 	bridged *master.Broker // the broker whose bridge fetches messages, or nil
+	answer  string         // the body of the console's last response
 
 	userIDs       bool // see master.Config.UserIDs
 	virtualTopics bool // MQTT subscriptions use the queues of virtual topics
@@ -59,7 +60,7 @@ func topic(name string) message.Destination {
 func newFixture(t *testing.T, groupsOfAnn string, options ...func(*master.Config)) *fixture {
 	f := &fixture{t: t}
 	f.guard.Store(guardWith(groupsOfAnn))
-	cfg := master.Config{Access: f.guard.Load, UserIDs: true}
+	cfg := master.Config{Access: f.guard.Load, UserIDs: true, Bin: master.Bin{Keep: time.Hour}}
 	// MQTT clients can send only to topics, and the bridge forwards only queues. A composite topic
 	// and a composite queue therefore forward to the same queue, which a test can browse.
 	for from, to := range map[string]string{"shop.orders": "shop.received", "public.new": "shop.created", "public.replies": "public.answers"} {
@@ -208,6 +209,7 @@ func (f *fixture) console() requester {
 		text, err := io.ReadAll(answer.Body)
 		f.must(err)
 		f.t.Logf("%s %s as %s: %d %.200s", method, path, user, answer.StatusCode, text)
+		f.answer = string(text)
 		return answer.StatusCode
 	}
 }

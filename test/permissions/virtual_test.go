@@ -12,7 +12,6 @@ import (
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
-	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // withConsumerQueues returns a fixture in which ann has all permissions for the queues below "Consumer". Of the
@@ -24,13 +23,6 @@ func withConsumerQueues(t *testing.T, options ...func(*master.Config)) *fixture 
 		access.Entry{Kind: access.Topic, Pattern: "VirtualTopic.news", Read: public})
 	f.guard.Store(g)
 	return f
-}
-
-func (f *fixture) connectAnn() broker.Conn {
-	c, err := f.Broker.Connect(broker.ConnInfo{User: "ann", Password: password}, solo.Idle{})
-	f.must(err)
-	f.t.Cleanup(c.Close)
-	return c
 }
 
 func (f *fixture) exists(name string) bool {
@@ -51,7 +43,7 @@ func TestConsumerQueueNeedsItsTopic(t *testing.T) {
 	} {
 		t.Run(way, func(t *testing.T) {
 			f := withConsumerQueues(t)
-			c := f.connectAnn()
+			c := f.connect("ann", broker.ConnInfo{})
 			f.must(create(c, queue("Consumer.a.VirtualTopic.news")))
 			if err := create(c, queue("Consumer.a.VirtualTopic.pay")); broker.KindOf(err) != broker.KindSecurity {
 				t.Errorf("the forbidden topic: got %v", err)
@@ -90,7 +82,7 @@ func TestExistingConsumerQueueStaysAndIsListed(t *testing.T) {
 	if n := len(f.messages(exposed)); n != 1 {
 		t.Errorf("the queue has %d messages", n)
 	}
-	_, err := f.connectAnn().Subscribe(broker.Spec{Destination: queue(exposed)})
+	_, err := f.connect("ann", broker.ConnInfo{}).Subscribe(broker.Spec{Destination: queue(exposed)})
 	f.must(err)
 	if got := f.Broker.ExposedQueues(); !slices.Equal(got, []string{exposed}) {
 		t.Errorf("the exposed queues are %q", got)
