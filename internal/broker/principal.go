@@ -55,15 +55,21 @@ func (c *Client) ReplacePrincipal() bool {
 		id = guard.Login.Again(old.User)
 	}
 	if id == nil {
-		// Requests that the protocol has already read must not use the old permissions.
-		c.Principal.Store(&Principal{Guard: guard.WithoutPermissions(), User: old.User, Final: true, Closing: true})
-		c.CloseUnauthorized(Errorf(KindSecurity, "", "User %s has to log in again.", old.User.User))
+		c.DemandLogin(guard)
 		return false
 	}
 	if !c.Principal.CompareAndSwap(old, &Principal{Guard: guard, User: id, Record: old.Record}) {
 		return c.ReplacePrincipal()
 	}
 	return !c.closeIfExpired(time.Now())
+}
+
+// DemandLogin closes a connection whose login is no longer valid under guard.
+func (c *Client) DemandLogin(guard *access.Guard) {
+	user := c.Principal.Load().User
+	// Requests that the protocol has already read must not use the old permissions.
+	c.Principal.Store(&Principal{Guard: guard.WithoutPermissions(), User: user, Final: true, Closing: true})
+	c.CloseUnauthorized(Errorf(KindSecurity, "", "User %s has to log in again.", user.User))
 }
 
 // CloseUnauthorized closes a connection whose user has lost a required permission.

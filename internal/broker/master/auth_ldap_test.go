@@ -72,6 +72,27 @@ func TestJobWaitsForDirectory(t *testing.T) {
 	})
 }
 
+func TestConnectionEndsWithItsLDAPGroup(t *testing.T) {
+	r := newRig(t, withPermissions)
+	server := withLDAPUsers(t, &r.cfg, map[string]string{"removed": "w", "moved": "w", "unchanged": "w"})
+	r.failover()
+	removed, moved, unchanged := r.login("removed"), r.login("moved"), r.login("unchanged")
+	directory, err := ldap.DialURL("ldap://" + server.Address)
+	r.must(err)
+	defer directory.Close()
+	r.must(directory.Bind("cn=root,dc=x", "secret"))
+	r.must(directory.Del(ldap.NewDelRequest("cn=removed,dc=x", nil)))
+	change := ldap.NewModifyRequest("cn=moved,dc=x", nil)
+	change.Replace("sn", []string{"r"})
+	r.must(directory.Modify(change))
+	r.b.current().conns.recheckLDAP()
+	wantSecurity(t, await(t, removed.closed))
+	wantSecurity(t, await(t, moved.closed))
+	server.Stop()
+	r.b.current().conns.recheckLDAP()
+	r.must(unchanged.local().Usable("send"))
+}
+
 func TestWillsAndSessionsUseCurrentLDAPGroups(t *testing.T) {
 	r, q := newRig(t, withPermissions), queueNamed("t.q")
 	r.login("root").send(persistent(q, "first"), nil)

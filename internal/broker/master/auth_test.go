@@ -155,7 +155,7 @@ func TestEveryPermission(t *testing.T) {
 		{"browse a hidden queue", "never", func(o *client, _ string) error {
 			return subscribe(o, broker.Spec{Destination: queueNamed("hidden.there"), Browser: true})
 		}},
-		{"replace another user's durable subscription", "r", func(o *client, n string) error {
+		{"replace another user's durable subscription", "ra", func(o *client, n string) error {
 			c, err := r.b.Connect(broker.ConnInfo{User: "root", Password: "pw", ClientID: n}, &client{got: make(chan *broker.Delivery, 1), closed: make(chan error, 1)})
 			if err != nil {
 				return err
@@ -193,7 +193,7 @@ func TestEveryPermission(t *testing.T) {
 			}
 			return answer(func(done func(error)) { o.c.DeleteUnused(n, done) })
 		}},
-		{"delete a durable subscription", "r", func(o *client, n string) error {
+		{"delete another user's durable subscription", "ra", func(o *client, n string) error {
 			if err := subscribe(root, broker.Spec{Destination: topicNamed("t.t"), DurableName: n}); err != nil {
 				return err
 			}
@@ -334,7 +334,7 @@ func TestPermissionsChange(t *testing.T) {
 	}
 }
 
-// Removing a user closes the user's connections. Changing a password does not.
+// Removing a user or changing the password closes the user's connections.
 func TestUserIsRemoved(t *testing.T) {
 	users := func(all ...string) *access.Guard {
 		list := access.NewUsers()
@@ -344,13 +344,15 @@ func TestUserIsRemoved(t *testing.T) {
 		return &access.Guard{Login: list}
 	}
 	var now atomic.Pointer[access.Guard]
-	now.Store(users("ann", "bob"))
+	now.Store(users("ann", "bob", "cat"))
 	r := newRig(t, func(c *Config) { c.Access = now.Load })
-	ann, bob := r.login("ann"), r.login("bob")
+	ann, bob, cat := r.login("ann"), r.login("bob"), r.login("cat")
 	list := access.NewUsers()
-	list.Add("bob", "another", "g")
+	list.Add("bob", "pw", "g")
+	list.Add("cat", "another", "g")
 	now.Store(&access.Guard{Login: list})
 	r.b.AccessChanged()
+	wantSecurity(t, await(t, cat.closed))
 	wantSecurity(t, await(t, ann.closed))
 	if err := ann.local().maySend(queueNamed("q")); !broker.EndsConnection(err) { // MQTT 3 confirms a message that a permission refuses
 		t.Errorf("a send that overlaps the close gets %v, want no answer", err)

@@ -40,7 +40,7 @@ func TestLateBodyNeedsACurrentLogin(t *testing.T) {
 			r.SetBasicAuth("ann", "secret")
 			s.guarded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				served = true
-				realm.Store(realmOf(later[0], "changed", later[1])) // a password affects only new logins
+				realm.Store(realmOf(later[0], "secret", later[1]))
 				for range 30 {
 					s.logins.failures.Add(r.RemoteAddr, time.Now()) // failed logins must not delay a revocation
 				}
@@ -52,7 +52,8 @@ func TestLateBodyNeedsACurrentLogin(t *testing.T) {
 				if lapsed := webaccess.RequestOf(r.Context()).Lapsed(); !errors.Is(read, want) || !errors.Is(lapsed, want) {
 					t.Errorf("with the user %q: %v and %v, want %v", later, read, lapsed, want)
 				}
-				time.Sleep(loginCacheTTL + recheckAfter) // simulated time
+				realm.Store(realmOf(later[0], "changed", later[1]))
+				time.Sleep(2 * recheckAfter) // simulated time
 				if _, err := r.Body.Read(nil); !errors.Is(err, model.ErrForbidden) {
 					t.Errorf("with the user %q: a body has outlived the credential: %v", later, err)
 				}

@@ -58,9 +58,9 @@ type Login interface {
 	// password. It returns nil if no such user can log in.
 	Find(user string) *Identity
 
-	// Again revalidates an identity that was authenticated under the previous configuration,
-	// without checking the password. It returns the user's current identity, or nil if a new login
-	// is required.
+	// Again revalidates an identity that was authenticated under the previous configuration.
+	// It returns the user's current identity, or nil if a new login is required, as after a change
+	// of the password in a file.
 	Again(*Identity) *Identity
 
 	// open reports whether a login without a password is possible.
@@ -105,6 +105,7 @@ type loginMethod struct {
 	certified bool     // authenticated by a client certificate
 	chain     Modules  // nil for a simpleAuthenticationPlugin
 	answers   []answer // the answers of the modules in chain that were consulted
+	secret    secret   // the password in a simpleAuthenticationPlugin
 	removed   string   // the record of a user who can no longer log in
 }
 

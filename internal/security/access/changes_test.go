@@ -102,7 +102,7 @@ func TestAgain(t *testing.T) {
 	}
 	old := chain("ann=1", "admins=ann")
 	ann, guest := old.Login(&Attempt{User: "ann", Password: "1"}), old.Login(&Attempt{User: "ann"})
-	now := chain("ann=2", "users=ann")
+	now := chain("ann=1", "users=ann")
 	if id := now.Again(ann); id == nil || !slices.Equal(id.Groups, []string{"users"}) {
 		t.Errorf("ann is %+v", id)
 	}
@@ -114,6 +114,9 @@ func TestAgain(t *testing.T) {
 	}
 	if id := chain("bob=1", "").Again(ann); id != nil {
 		t.Errorf("ann was removed, but Again returned %+v", id)
+	}
+	if id := chain("ann=2", "admins=ann").Again(ann); id != nil {
+		t.Errorf("the password has changed, but Again returned %+v", id)
 	}
 	if id := now[:1].Again(ann); id != nil {
 		t.Errorf("a different chain accepted %+v", id)

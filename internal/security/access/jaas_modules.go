@@ -53,6 +53,7 @@ type answer struct {
 	groups  []string
 	subject string // subject of the client certificate
 	token   grant
+	secret  secret // the password in a file
 }
 
 // Login runs the modules in order, by the rules of JAAS. The identity has the groups of all modules
@@ -104,6 +105,7 @@ func (m Modules) recheck(id *Identity) *Identity {
 			changed = true
 		}
 		again := c.recheck(id.User, answers[i])
+		changed = changed || again.verdict == passed && again.secret != answers[i].secret
 		proven = proven || again.verdict == passed && classOf(c) != anyoneModule
 		if _, is := c.(*Certificates); is && again.user != answers[i].user { // a record has only the names, not the subject
 			changed = true
@@ -225,7 +227,7 @@ func (f *Files) find(user string) answer {
 	if !f.has(user) || user == "" {
 		return answer{}
 	}
-	return answer{verdict: passed, user: user, groups: f.groupsOf[user]}
+	return answer{verdict: passed, user: user, groups: f.groupsOf[user], secret: f.passwords[user]}
 }
 
 func (f *Files) recheck(user string, _ answer) answer { return f.find(user) }

@@ -35,7 +35,7 @@ func (u *Users) Add(name, password, groups string) bool {
 	list := Groups(groups)
 	s := secretOf(password)
 	u.decoy.matchCost(s)
-	u.all[name] = account{s, &Identity{User: name, Principal: name, Groups: list, Named: len(list) > 0}}
+	u.all[name] = account{s, &Identity{User: name, Principal: name, Groups: list, Named: len(list) > 0, method: loginMethod{secret: s}}}
 	return !exists
 }
 
@@ -57,7 +57,7 @@ func (u *Users) Login(a *Attempt) *Identity {
 	return acct.id
 }
 
-// Again returns the current identity of the same user name, or the current anonymous identity.
+// Again returns the current identity of the same user name and password, or the current anonymous identity.
 func (u *Users) Again(id *Identity) *Identity {
 	switch {
 	case id.method.chain != nil:
@@ -65,7 +65,10 @@ func (u *Users) Again(id *Identity) *Identity {
 	case id.method.anonymous:
 		return u.anonymous
 	}
-	return u.all[id.User].id
+	if now := u.all[id.User].id; now != nil && now.method.secret == id.method.secret {
+		return now
+	}
+	return nil
 }
 
 func (u *Users) open() bool { return u.anonymous != nil }
