@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -30,8 +31,12 @@ func consoleNotes(cfg *config.Config) (notes []string) {
 		return nil
 	}
 	for _, u := range web.LimitedUsers(cfg.Access, cfg.Console.Users) {
-		notes = append(notes, fmt.Sprintf("%s has the console role %s only for the destinations that the permissions grant: for the whole broker, grant %s on the queue \">\" and the topic \">\"",
-			u.Name, u.Role, u.Lacks))
+		loss := ""
+		if u.Role == model.Admin && u.Lacks == access.Read {
+			loss = ", and cannot make backups or supply a standby site"
+		}
+		notes = append(notes, fmt.Sprintf("%s has the console role %s only for the destinations that the permissions grant%s: for the whole broker, grant %s on the queue \">\" and the topic \">\"",
+			u.Name, u.Role, loss, u.Lacks))
 	}
 	return notes
 }
