@@ -96,7 +96,7 @@ func TestRoleGivesNoDestination(t *testing.T) {
 	for _, path := range []string{
 		"/metrics?per_object=true", "/admin/xml/queues.jsp", "/admin/xml/topics.jsp", "/admin/xml/subscribers.jsp",
 		jolokia + "read/org.apache.activemq:*", jolokia + "search/org.apache.activemq:*", jolokia + "list",
-		jolokia + "exec/" + brokerBean + ",service=JobScheduler,name=JMS/getAllJobs()",
+		jolokia + "read/" + brokerBean + ",service=JobScheduler,name=JMS/AllJobs",
 	} {
 		if status := do("ann", "GET", path, ""); status != http.StatusOK || strings.Contains(f.answer, "shop.") {
 			t.Errorf("%s: %d %.2000s", path, status, f.answer)
