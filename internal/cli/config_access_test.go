@@ -28,7 +28,7 @@ func TestConfigCheckNamesLimitedUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	if err := configCheck(&out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
+	if err := configCheck(t.Context(), &out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
 		t.Fatal(err, out.String())
 	}
 	for text, want := range map[string]bool{
