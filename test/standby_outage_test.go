@@ -103,7 +103,7 @@ type siteCluster struct {
 
 func newSite(t *testing.T, at []proc.Host) *siteCluster {
 	t.Helper()
-	s := &siteCluster{Cluster: proc.New(t, proc.Setup{Nodes: len(at), Hosts: at, Extra: fmt.Sprintf("logLimit=%q", cmp.Or(os.Getenv("QUORATE_LINE_LOG"), "256 mb")),
+	s := &siteCluster{Cluster: proc.New(t, proc.Setup{Nodes: len(at), Hosts: at, Extra: fmt.Sprintf(`securityToken="test" logLimit=%q`, cmp.Or(os.Getenv("QUORATE_LINE_LOG"), "256 mb")),
 		Elements: `<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true"><users><authenticationUser username="site" password="secret" groups="admins"/></users></simpleAuthenticationPlugin></plugins>`})}
 	for i, n := range s.Nodes {
 		n.Args = append(n.Args, "--console", at[i].IP+":8161")

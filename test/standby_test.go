@@ -78,7 +78,7 @@ func TestSiteWithUnknownKey(t *testing.T) {
 	first.command(ctx, "stop")
 
 	moved := &siteNode{t, t.TempDir(), first.stomp, first.console} // a new machine at the same address
-	moved.command(ctx, "restore", backups)
+	moved.command(ctx, "restore", backups, "--store", filepath.Join(moved.dir, "store"))
 	moved.start(ctx)
 	moved.command(ctx, "message", "send", "q", "text")
 	second.start(ctx, "--follow", "http://"+moved.console, "--wait", "100ms")
