@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -116,7 +117,7 @@ func (l *connection) write(p packet) error {
 	l.mu.Lock()
 	var err error
 	if s, ok := p.(settlement); ok {
-		p, err = s.packet, s.sub.endError()
+		p, err = s.packet, cmp.Or(s.sub.endError(), s.sub.unsettled.check(s.number))
 	}
 	if err == nil {
 		l.mu.buf, err = l.codec.append(l.mu.buf, p)

@@ -19,6 +19,9 @@ type Spec struct {
 	Destination string
 	// Cumulative makes Ack also acknowledge all earlier deliveries of the subscription. A further Ack or
 	// Nack of those deliveries has no effect, and may return a [*ServerError].
+	//
+	// If the deliveries of an aborted or lost transaction are still unsettled at the next Receive, they return
+	// to their queue or durable subscription with all other unsettled deliveries, and are received again.
 	Cumulative bool
 	Prefetch   int      // maximum number of unacknowledged deliveries; 0 selects the default
 	Selector   string   // JMS message selector; empty matches all messages
@@ -44,6 +47,8 @@ type Subscription struct {
 		inbox []*Delivery // bounded by the prefetch
 		last  any         // the handle of the message that Receive returned last
 		err   error
+
+		returning *connection // see isReturning
 	}
 	wake chan struct{} // holds a token when something changed
 }
@@ -186,7 +191,9 @@ func (c *Client) deliver(number int, d *Delivery) {
 	if len(to.mu.inbox) > 0 && to.mu.inbox[0].conn != d.conn { // Receive would skip them
 		to.mu.inbox = nil
 	}
-	to.mu.inbox = append(to.mu.inbox, d)
+	if to.mu.returning != d.conn {
+		to.mu.inbox = append(to.mu.inbox, d)
+	}
 	to.mu.Unlock()
 	to.signal()
 }
@@ -219,6 +226,9 @@ func (s *Subscription) end(err error) {
 // the broker redelivers them. Only one goroutine may call Receive at a time.
 func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 	for {
+		if s.spec.Cumulative {
+			s.returnFailedBatch()
+		}
 		s.mu.Lock()
 		for s.mu.err == nil && len(s.mu.inbox) > 0 {
 			d := s.mu.inbox[0]
@@ -297,7 +307,7 @@ func (s *Subscription) Delete(ctx context.Context) error {
 func (s *Subscription) unsubscribe(ctx context.Context, deletes bool) error {
 	l := s.c.dropSubscription(s)
 	s.end(ErrUnsubscribed)
-	if l == nil {
+	if l == nil || s.isReturning(l) {
 		return ErrLost
 	}
 	return l.call(ctx, func(r receipt) packet { return s.c.protocol.unsubscribe(s, deletes, r) })
@@ -365,6 +375,7 @@ func (d *Delivery) AckAsync(done func(error)) error {
 // one, although the message is back in its queue.
 type settlement struct {
 	sub    *Subscription
+	number uint64 // of the delivery
 	packet packet
 }
 

@@ -16,7 +16,7 @@ var errTxEnded = errors.New("the transaction has already ended")
 // again after Commit or Abort, even if that call has failed.
 //
 // The client still holds the deliveries that it has received since the reconnect. After a failed batch, either process
-// those again, or unsubscribe to return them. Otherwise a cumulative acknowledgement consumes them.
+// those again, or unsubscribe to return them. A cumulative subscription returns them by itself; see [Spec].
 type Tx struct {
 	c *Client
 
@@ -25,6 +25,7 @@ type Tx struct {
 	number     receipt
 	bound      bool            // it has work on conn
 	began      *connection     // the lost connection from which bind has moved it, or nil
+	failed     bool            // failBatch has run
 	ended      bool            // it was committed or aborted, so no further request is sent
 	cumulative *cumulativeAcks // a pointer, so that Tx stays comparable
 }
@@ -64,12 +65,26 @@ func (tx *Tx) bind() {
 
 func (tx *Tx) usable() error {
 	if tx.conn.isBroken() {
+		if !tx.failed && !tx.ended {
+			tx.failBatch()
+		}
 		return ErrLost
 	}
 	if tx.ended {
 		return errTxEnded
 	}
 	return nil
+}
+
+// failBatch marks the deliveries that the application has received for a lost transaction. mu is held.
+func (tx *Tx) failBatch() {
+	tx.failed = true
+	tx.c.mu.Lock()
+	defer tx.c.mu.Unlock()
+	for _, s := range tx.c.mu.subs {
+		_, used := tx.cumulative.covered[&s.unsettled]
+		s.unsettled.fail(used)
+	}
 }
 
 // write queues a packet of the transaction without waiting for a response.
@@ -107,6 +122,7 @@ func (tx *Tx) Ack(d *Delivery) error {
 		tx.conn = tx.began
 	}
 	if d.conn != tx.conn {
+		d.sub.unsettled.fail(true)
 		return ErrLost
 	}
 	if d.browsed || d.End {
@@ -120,7 +136,7 @@ func (tx *Tx) Ack(d *Delivery) error {
 		tx.cumulative.covered[u] = append(tx.cumulative.covered[u], covered...)
 	}
 	err := tx.write(p)
-	if err != nil && !errors.Is(err, ErrLost) { // a commit would keep the sends, although d is back in its queue
+	if err != nil && !tx.conn.isBroken() { // a commit would keep the sends, although d is back in its queue
 		tx.rollBack()
 		tx.ended = true
 	}
@@ -153,7 +169,7 @@ func (tx *Tx) Commit(ctx context.Context) error {
 }
 
 // Abort rolls the transaction back. The broker does not redeliver its acknowledged messages. The client holds them
-// until it acknowledges or rejects them, unsubscribes or disconnects. A cumulative acknowledgement includes them.
+// until it acknowledges or rejects them, unsubscribes or disconnects. A cumulative subscription also returns them at the next Receive.
 func (tx *Tx) Abort(ctx context.Context) error {
 	return tx.end(ctx, abort)
 }
@@ -192,6 +208,7 @@ func (tx *Tx) requestEnd(s step, result chan<- error) error {
 		result <- err
 	})
 	if err != nil {
+		tx.failBatch() // again, because the batch may have grown
 		count(-1)
 	}
 	return err

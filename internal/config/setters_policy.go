@@ -62,6 +62,21 @@ func setOverflow(t *target, s string) (string, error) {
 	return "", fmt.Errorf("%q is not one of reject, dropOldest", s)
 }
 
+func setProcessNonPersistent(t *target, s string) (string, error) {
+	keep := &t.policy.DeadLetter.ProcessNonPersistent
+	switch all, err := parseBool(s); {
+	case strings.EqualFold(strings.TrimSpace(s), string(policy.KeepFailed)):
+		*keep = policy.KeepFailed
+	case err != nil:
+		return "", fmt.Errorf("%q is not one of true, false, failed", s)
+	case all:
+		*keep = policy.KeepAll
+	default:
+		*keep = policy.KeepNone
+	}
+	return "", nil
+}
+
 // setRecovery sets the recovery policy and ActiveMQ's default size or duration for it.
 func setRecovery(t *target, element string) (string, error) {
 	t.policy.Recovery = policy.Recovery(element)

@@ -127,7 +127,7 @@ func (g *generator) virtualTopic(level int) {
 
 func (g *generator) policies() {
 	for _, kind := range []string{"queue", "topic"} {
-		options := `enableAudit="false"` + g.sometimes(2, ` processNonPersistent="true"`)
+		options := `enableAudit="false" processNonPersistent=` + g.of(`"true"`, `"false"`)
 		strategy := g.of(
 			`<sharedDeadLetterStrategy `+options+`><deadLetterQueue><queue physicalName="$.D.all"/></deadLetterQueue></sharedDeadLetterStrategy>`,
 			`<individualDeadLetterStrategy `+options+` queuePrefix="$.D.q." topicPrefix="$.D.t."`+g.sometimes(3, ` queueSuffix=".dead"`)+

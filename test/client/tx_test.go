@@ -278,3 +278,44 @@ func TestCumulativeAckSkipsAnUnansweredCommit(t *testing.T) {
 		u.receive(u.subscribe(client.Spec{Destination: "/queue/in"}), "a+")
 	}
 }
+
+// A worker that drops its failed batch and receives again must get that batch, and not acknowledge it unseen.
+func TestCumulativeSubscriptionReturnsAFailedBatch(t *testing.T) {
+	result := &client.Message{Destination: "/queue/out"}
+	for _, failure := range []string{"send", "ack", "commit", "abort"} {
+		t.Run(failure, func(t *testing.T) {
+			forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+				u.send("/queue/in", "a", "b")
+				s, tx := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true}), u.begin()
+				last := u.receive(s, "a", "b")[1]
+				if u.must(tx.Send(result)); failure != "abort" {
+					h.Cut()
+					last = u.receive(s, "a+", "b+")[1]
+				}
+				var err error
+				switch failure {
+				case "send":
+					err = tx.Send(result)
+				case "ack":
+					err = tx.Ack(last)
+				case "commit":
+					err = tx.Commit(u.ctx)
+				case "abort":
+					u.must(errors.Join(tx.Ack(last), tx.Abort(u.ctx)))
+				}
+				if failure != "abort" && !errors.Is(err, client.ErrLost) {
+					t.Fatalf("the transaction has returned %v", err)
+				}
+				u.send("/queue/in", "c")
+				again := u.receive(s, "a+", "b+")
+				if err := last.Ack(u.ctx); !errors.Is(err, client.ErrLost) {
+					t.Errorf("the acknowledgement of a returned delivery has returned %v", err)
+				}
+				u.must(again[1].Ack(u.ctx))
+				if d, err := s.Receive(u.ctx); err != nil || string(d.Body) != "c" {
+					t.Errorf("received %v, %v", d, err)
+				}
+			})
+		})
+	}
+}

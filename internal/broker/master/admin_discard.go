@@ -217,11 +217,14 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 
 // discardVia is the path of every request whose messages belong in the bin. It refuses the request
 // if the bin cannot keep them. Otherwise it calls remove. toBin is false only if the bin is disabled,
-// or the request is forced or a subscription owner's. remove writes up to copied bytes of v to the disk.
+// or the request is forced or an owner's. remove writes up to copied bytes of v to the disk.
 func (rb *recycleBin) discardVia(ctx context.Context, op string, v volume, copied int64, remove func(toBin bool) error) error {
 	review, toBin := ReviewOf(ctx), rb.master.cfg.Bin.Keep > 0
 	others := rb.arriving.Add(v.bytes) - v.bytes
 	defer rb.arriving.Add(-v.bytes)
+	if toBin && review.routine {
+		toBin = rb.fitsInHalf(others + v.bytes)
+	}
 	if toBin {
 		err := rb.checkSpace(v.bytes, copied, others)
 		if toBin = err == nil; !toBin && review.owner {

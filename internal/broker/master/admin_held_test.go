@@ -22,7 +22,7 @@ func forEachPersistence(t *testing.T, test func(t *testing.T, newMessage func(me
 // withFullDLQ returns a rig whose dead letter queue accepts no further message.
 func withFullDLQ(t *testing.T) *rig {
 	r, _ := spillRig(t, 1<<20, func(c *Config) {
-		c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true
+		c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = policy.KeepAll
 		c.Policies.Entries = []policy.Entry{{Pattern: sharedDLQ.Name, Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}}
 	})
 	r.connect("").sends(sharedDLQ, 1, 1)

@@ -24,8 +24,9 @@ type Review struct {
 	Permanent bool   // the messages are destroyed
 	Cause     string // why the first message of Change.Left was skipped
 
-	client bool // a client made the request, so it cannot be forced
-	owner  bool // see localConn.reviewed
+	client  bool // a client made the request, so it cannot be forced
+	owner   bool // see localConn.reviewed
+	routine bool // see localConn.canceling
 }
 
 // forceHint returns the end of a refusal, which describes the effect of forcing the request.
@@ -61,6 +62,12 @@ func ReviewOf(ctx context.Context) *Review {
 // subscription. Such a request is never refused for lack of the bin, because the protocols define it.
 func (c *localConn) reviewed(owner bool) context.Context {
 	return WithReview(WithUser(c.Ctx, c.UserID()), &Review{client: true, owner: owner})
+}
+
+// canceling returns the context in which an application cancels jobs. That is routine, so it is never refused, and it leaves
+// half of the bin to the operators.
+func (c *localConn) canceling() context.Context {
+	return WithReview(WithUser(c.Ctx, c.UserID()), &Review{client: true, owner: true, routine: true})
 }
 
 // proceed records the expected effect of a checked request, and ends a dry run.

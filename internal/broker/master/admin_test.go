@@ -236,7 +236,7 @@ func TestRemovalReportsPendingDeadLetters(t *testing.T) {
 	for _, name := range []string{"persistent", "non-persistent"} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
-				c.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+				c.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll }).Policies
 			})
 			c, q := r.connect(""), queueNamed("q")
 			m := persistent(q, "1")

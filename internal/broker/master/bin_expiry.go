@@ -55,6 +55,14 @@ func (rb *recycleBin) checkSpace(bytes, copied, arriving int64) error {
 	return nil
 }
 
+// fitsInHalf reports whether the bin is at most half full with further bytes.
+func (rb *recycleBin) fitsInHalf(bytes int64) bool {
+	for _, q := range rb.master.cfg.Store.InBin() {
+		bytes += int64(q.Bytes)
+	}
+	return bytes <= rb.limit()/2
+}
+
 // diskNeedsSpace reports whether the disks are too full to keep the bin after a write of further bytes. It uses
 // the measured space, because the estimate of flow control can be gigabytes too low after a move of large messages.
 func (rb *recycleBin) diskNeedsSpace(further int64) bool {

@@ -28,7 +28,7 @@ func binJob(ctx context.Context, op string, b *store.Batch, j *store.Job, bin st
 		header = m.AppendHeader(nil)
 	}
 	if header == nil || len(header) > store.MaxHeader {
-		if !ReviewOf(ctx).Force {
+		if !ReviewOf(ctx).mayDestroy() {
 			return broker.Errorf(broker.KindResourceLimit, op, "the header of %s is damaged or too long for the bin: --force destroys the job", jobName(j.ID))
 		}
 		b.Unschedule(j.ID)

@@ -376,7 +376,7 @@ func TestFailedMoveOfAPurgedMessage(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				withBin(c)
-				c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
+				c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, policy.KeepAll }).Policies
 			})
 			c, q, full := r.connect(""), queueNamed("q"), queueNamed("ActiveMQ.DLQ")
 			c.sends(full, 1, 1)

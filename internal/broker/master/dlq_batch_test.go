@@ -34,7 +34,7 @@ func TestDeadLetterThatCannotBeMoved(t *testing.T) {
 	for name, stored := range map[string]bool{"persistent": true, "non-persistent": false} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, nil)
-			r.reload(defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }))
+			r.reload(defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll }))
 			m := persistent(queueNamed("q"), "1")
 			m.Persistent, m.Properties = stored, []message.Property{{Name: "long", Value: ""}}
 			m.Properties[0].Value = strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-4)
@@ -189,7 +189,7 @@ func TestOperatorTakesExpiredMessagesThatTheirDLQRefuses(t *testing.T) {
 		simulate(t, mode, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.Policies.Entries = []policy.Entry{
-					{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true })},
+					{Pattern: "q", Policy: policyWith(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll })},
 					{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 1 })},
 				}
 			})
@@ -247,7 +247,7 @@ func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
 		simulate(t, finder, func(t *testing.T) {
 			r, _ := spillRig(t, 1, func(c *Config) {
 				p := &c.Policies.Default.Policy
-				p.DeadLetter.ProcessNonPersistent, p.ExpirePeriod = true, time.Minute
+				p.DeadLetter.ProcessNonPersistent, p.ExpirePeriod = policy.KeepAll, time.Minute
 			})
 			q, a := queueNamed("q"), r.connect("")
 			for range n {
@@ -281,7 +281,7 @@ func TestReturnedDeadLettersAreReadNoFasterThanTheyAreLogged(t *testing.T) {
 	const n, size = 24, 1 << 20
 	for _, name := range []string{"persistent", "failed reads", "non-persistent", "deleted queue"} {
 		simulate(t, name, func(t *testing.T) {
-			r, _ := spillRig(t, 1, func(c *Config) { c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true })
+			r, _ := spillRig(t, 1, func(c *Config) { c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = policy.KeepAll })
 			disk := &badDisk{Store: r.cfg.Store}
 			r.cfg.Store = disk
 			r.failover()

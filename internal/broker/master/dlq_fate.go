@@ -63,7 +63,7 @@ func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) policy.DeadLet
 	if p.Kind == policy.DeadLetterDiscard {
 		p = policy.Default().DeadLetter
 	}
-	p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, true, false, 0
+	p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, policy.KeepAll, false, 0
 	return p
 }
 

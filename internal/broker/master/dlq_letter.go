@@ -168,8 +168,11 @@ func (dl *deadLetterRouter) unroutableLetter(m *message.Message, cause error) *m
 	parts, _ := m.Destination.Split() // the send has checked the list
 	for _, one := range parts {
 		own := ms.policy(one).DeadLetter
-		own.TopicForQueues, own.TopicForTopics = false, false // a topic without a subscriber would drop the message
-		volatile := !persistent && !ms.rules().forcesPersistent(one) || one.Kind.IsTemp()
+		own.TopicForQueues, own.TopicForTopics = false, false                // a topic without a subscriber would drop the message
+		if one.Kind.IsTemp() && own.ProcessNonPersistent != policy.KeepAll { // its owner has left
+			continue
+		}
+		volatile := !persistent && !ms.rules().forcesPersistent(one)
 		if !own.Discards(volatile, queue.Rejected) && (p == nil || own.KeepsLonger(p)) {
 			p = &own
 		}

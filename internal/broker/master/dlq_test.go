@@ -144,7 +144,7 @@ func TestFailedDeadLetters(t *testing.T) {
 
 // A non-persistent message becomes persistent when it is dead-lettered, as in ActiveMQ.
 func TestNonPersistentDeadLetters(t *testing.T) {
-	r := newRig(t, deadLetters(func(d *policy.DeadLetter) { d.ProcessNonPersistent = true }))
+	r := newRig(t, nil)
 	a := r.connect("")
 	a.send(volatileMessage(queueNamed("q"), "1"), nil)
 	r.reject(broker.Spec{Destination: queueNamed("q")}, "")
@@ -601,7 +601,7 @@ func TestDeadLetterQueueKeepsItsPathSeparator(t *testing.T) {
 func TestHeldDeadLettersLeaveTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4096, func(c *Config) {
-			c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true
+			c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = policy.KeepAll
 			c.Policies.Entries = []policy.Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *policy.Policy) { p.QueueMessages = 1 })}}
 		})
 		o, q := r.connect(""), queueNamed("q")
@@ -617,7 +617,7 @@ func TestHeldDeadLettersLeaveTheMemory(t *testing.T) {
 				t.Errorf("%d messages are held, want 99 without their values", len(held))
 			}
 		}))
-		r.reload(defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }))
+		r.reload(defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll }))
 		if time.Sleep(2 * time.Minute); r.depth(queueNamed("ActiveMQ.DLQ")) != 100 {
 			t.Errorf("the dead letter queue has %d of 100 messages", r.depth(queueNamed("ActiveMQ.DLQ")))
 		}
@@ -648,7 +648,7 @@ func TestDeadLetterForBridgesAloneHasNoHops(t *testing.T) {
 	simulate(t, "job", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			composite(c)
-			withPolicy(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true })(c)
+			withPolicy(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll })(c)
 		})
 		c := r.connect("c")
 		c.subscribe(broker.Spec{Destination: to, DurableName: bridgePrefix + "t"})

@@ -157,7 +157,7 @@ func withPolicy(change func(*policy.Policy)) func(*Config) {
 var sharedDLQ = queueNamed("ActiveMQ.DLQ")
 
 func TestExitsOfConsumers(t *testing.T) {
-	r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries = 0 })), queueNamed("q")
+	r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries, p.DeadLetter.ProcessNonPersistent = 0, policy.KeepNone })), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 5)
 	a.send(volatileMessage(q, "6"), nil)
@@ -399,7 +399,7 @@ func TestAuditFindsAnUncountedRemoval(t *testing.T) {
 func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []policy.Entry{{Pattern: "few.>", Policy: policyWith(func(p *policy.Policy) { p.MaxDestinations = 1 })}}
+			c.Policies.Entries = []policy.Entry{{Pattern: "few.>", Policy: policyWith(func(p *policy.Policy) { p.MaxDestinations, p.DeadLetter.ProcessNonPersistent = 1, policy.KeepNone })}}
 		})
 		a := r.connect("")
 		a.send(persistent(queueNamed("few.late"), "1").With(propDelay, int64(1000)), nil)

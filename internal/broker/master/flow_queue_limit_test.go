@@ -604,7 +604,7 @@ func TestRefusedOverflowStaysAvailable(t *testing.T) {
 				r := newRig(t, func(c *Config) {
 					c.Policies.Entries = []policy.Entry{
 						{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
-							p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, policy.OverflowDropOldest, true
+							p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, policy.OverflowDropOldest, policy.KeepAll
 						})},
 						{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 5000 })},
 					}

@@ -92,7 +92,7 @@ func TestHandoverDuringAnExpiryScan(t *testing.T) {
 		r, _ := spillRig(t, 1, func(c *Config) {
 			c.Spill = slowSpill{c.Spill}
 			p := &c.Policies.Default.Policy
-			p.DeadLetter.ProcessNonPersistent, p.ExpirePeriod, p.ExpirePage = true, time.Second, 1
+			p.DeadLetter.ProcessNonPersistent, p.ExpirePeriod, p.ExpirePage = policy.KeepAll, time.Second, 1
 		})
 		a := r.connect("")
 		for i := range n {

@@ -422,7 +422,7 @@ func TestHandoverDuringMove(t *testing.T) {
 func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, policy.KeepAll }).Policies
 		})
 		c, m := r.connect(""), volatileMessage(queueNamed("q"), "expired")
 		c.sends(queueNamed("ActiveMQ.DLQ"), 1, 1)
@@ -432,7 +432,7 @@ func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
 		if _, complete := r.b.HandoverSize(); !complete {
 			t.Fatal("the transfer is predicted to discard messages")
 		}
-		r.cfg.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+		r.cfg.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll }).Policies
 		if report := r.transfer(); report.Messages != 1 || report.Discarded != 0 {
 			t.Fatalf("got %+v, want 1 message", report)
 		}
@@ -445,7 +445,7 @@ func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
 func TestHandoverWaitsForDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
-			c.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+			c.Policies = defaultEntry(func(p *policy.Policy) { p.DeadLetter.ProcessNonPersistent = policy.KeepAll }).Policies
 		})
 		c, m := r.connect(""), volatileMessage(queueNamed("q"), "expired")
 		m.Expiration = time.Now().Add(time.Second).UnixMilli()

@@ -83,7 +83,8 @@ type mailbox struct {
 	pulls           []pullWaiter
 	held            heldMessages
 	withheld        withheldMessages
-	startExcess     volume        // messages beyond the limits when this term began; see binsOverflow
+	startExcess     volume        // messages beyond the limits when this term began or they changed; see binsOverflow
+	dropLimit       volume        // the limits to which startExcess refers
 	purgeBin        store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
 	remoteOnlySince int64         // the time since which only other brokers are served, see replay; 0 while a local consumer is
 	pendingMoves    int           // messages whose move out of the mailbox has not completed

@@ -180,7 +180,7 @@ func overflowFate(ps *policy.Set, box *mailbox) string {
 	} else if new(ps.For(to)).DropsOldest() {
 		fate += fmt.Sprintf(" to %s, whose own limit can destroy as many messages", to)
 	}
-	if box.stats.volatile.Load() > 0 && !p.DeadLetter.ProcessNonPersistent {
+	if box.stats.volatile.Load() > 0 && p.DeadLetter.ProcessNonPersistent != policy.KeepAll {
 		fate += "; non-persistent messages would be destroyed"
 	}
 	return fate

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -15,9 +16,8 @@ func (b *mailbox) droppable(excess volume) volume {
 	return excess
 }
 
-// binsOverflow reports whether a message that OverflowDropOldest discards goes to the bin. A node
-// can start with a lower limit that no operator has reviewed, so the bin keeps what exceeded the
-// limit at the start. Only the shard calls it.
+// binsOverflow reports whether a message that OverflowDropOldest discards goes to the bin. The bin
+// keeps what exceeded the limit at the start of the term, or at a reload. Only the shard calls it.
 func (b *mailbox) binsOverflow(e *queue.Entry, m *message.Message) bool {
 	hasExcess := b.startExcess.messages > 0 || b.startExcess.bytes > 0
 	if b.id == 0 || b.shard.master.cfg.Bin.Keep <= 0 || !hasExcess {
@@ -25,6 +25,26 @@ func (b *mailbox) binsOverflow(e *queue.Entry, m *message.Message) bool {
 	}
 	b.startExcess = b.startExcess.minus(pendingVolume(e, m))
 	return true
+}
+
+// dropLimit returns the limits above which a policy drops the oldest messages, or zero.
+func dropLimit(p *policy.Policy) volume {
+	if !p.DropsOldest() {
+		return volume{}
+	}
+	return volume{p.QueueMessages, p.QueueBytes}
+}
+
+// noteLimit measures the start excess again if a reload has changed the limit. The shard calls it before each trim,
+// because it can see a new policy before the reload notifies it.
+func (b *mailbox) noteLimit(p *policy.Policy) {
+	limit := dropLimit(p)
+	if limit == b.dropLimit {
+		return
+	}
+	if b.dropLimit, b.startExcess = limit, (volume{}); p.DropsOldest() {
+		b.startExcess = b.volume().over(p)
+	}
 }
 
 // preserveStartExcess adds an oversized arrival to the start excess. It is dropped before the older messages, and

@@ -62,6 +62,24 @@ func TestReloadDropOldest(t *testing.T) {
 	a.expect("4", "5")
 }
 
+// The bin keeps what a reload drops, and not the ordinary overflow that follows.
+func TestReloadMovesTheExcessToTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, func(c *Config) { c.Bin.Keep = time.Hour }), queueNamed("q")
+		c := r.connect("")
+		c.sends(q, 1, 5)
+		r.reload(defaultEntry(func(p *policy.Policy) {
+			p.QueueMessages, p.Overflow, p.DeadLetter.Kind = 2, policy.OverflowDropOldest, policy.DeadLetterDiscard
+		}))
+		synctest.Wait()
+		r.wantInBin(3)
+		c.sends(q, 6, 7)
+		synctest.Wait()
+		r.wantBodies("q", "6", "7")
+		r.wantInBin(3)
+	})
+}
+
 func TestReloadRedeliveryAndDeadLetters(t *testing.T) {
 	r, q := newRig(t, nil), queueNamed("q")
 	a := r.connect("")

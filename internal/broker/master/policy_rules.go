@@ -95,6 +95,6 @@ func (t *topic) policy() *policy.Policy { return t.policyCache.get(&t.dest) }
 func (b *mailbox) withPolicy(ms *master, d message.Destination) *mailbox {
 	p := ms.rules().bind(d)
 	b.policyCache.Store(p)
-	b.prioritized = p.Prioritized
+	b.prioritized, b.dropLimit = p.Prioritized, dropLimit(&p.Policy)
 	return b
 }

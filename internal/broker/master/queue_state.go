@@ -167,6 +167,16 @@ func (q *queueState) set(queue store.QueueID, key, value string) {
 	}
 }
 
+// deleteIf deletes a key if it has the given value.
+func (q *queueState) deleteIf(queue store.QueueID, key, value string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if rec := q.queues[queue][key]; rec != nil && rec.value == value {
+		rec.value = ""
+		q.markLocked(rec)
+	}
+}
+
 // clear deletes the keys of a queue that have a prefix.
 func (q *queueState) clear(queue store.QueueID, prefix string) {
 	q.clearIf(queue, func(key string) bool { return strings.HasPrefix(key, prefix) })

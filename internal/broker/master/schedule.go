@@ -21,7 +21,7 @@ const (
 	propPeriod    = "AMQ_SCHEDULED_PERIOD"
 	propRepeat    = "AMQ_SCHEDULED_REPEAT"
 	propCron      = "AMQ_SCHEDULED_CRON"
-	propJob       = "scheduledJobId" // set on delivery; a message that has it is not scheduled again
+	propJob       = "scheduledJobId" // set on delivery; see withoutOldJob
 	propDuplicate = "duplicate-id"   // a consumer that forwards two repetitions with it would lose the second
 )
 
@@ -111,6 +111,23 @@ func checkNames(op string, d message.Destination) error {
 		}
 	}
 	return nil
+}
+
+// withoutOldJob removes the job id from a message that an application schedules again. A job id prevents scheduling, so that
+// a message which a bridge, a tool or an operator passes on is not delayed twice.
+func (c *localConn) withoutOldJob(s *outgoing, m *message.Message) *message.Message {
+	if _, delivered := m.Property(propJob); !delivered || s.only != nil {
+		return m
+	}
+	passedOn := s.producer.Forwarded || s.kind == copiedSend || c.migrates()
+	if passedOn || !slices.ContainsFunc(m.Properties, requestsSchedule) {
+		return m
+	}
+	return m.Without(propJob)
+}
+
+func requestsSchedule(p message.Property) bool {
+	return p.Value != nil && slices.Contains([]string{propDelay, propPeriod, propCron}, p.Name)
 }
 
 // planOf returns the schedule that the properties of a message request, or nil.

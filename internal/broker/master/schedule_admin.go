@@ -134,17 +134,25 @@ func unlessGone(err error) error {
 // RemoveJobs is RemoveJob for the jobs that are due in an inclusive range of milliseconds since 1970.
 // It removes none unless the bin has space for all.
 func (b *Broker) RemoveJobs(ctx context.Context, from, to int64) error {
-	const op = "remove jobs"
 	ms := b.current()
 	if ms == nil {
-		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+		return &broker.Error{Kind: broker.KindNotMaster, Op: "remove jobs", Detail: "this node is not the master"}
 	}
+	return ms.scheduler.discardJobs(ctx, from, to, func(*store.Job) bool { return true })
+}
+
+// discardJobs moves the selected jobs in a range of due times to the bin.
+func (s *scheduler) discardJobs(ctx context.Context, from, to int64, selected func(*store.Job) bool) error {
+	const op = "remove jobs"
+	ms := s.master
 	var v volume
 	var ids []store.JobID
 	if err := ms.scheduler.eachJob(max(from, 1), to, func(page []store.Job) error {
 		for i := range page {
 			if scopeOf(ctx).mayRemove(&page[i]) == nil {
-				v, ids = v.plus(binnedVolume(&page[i])), append(ids, page[i].ID)
+				if j := &page[i]; selected(j) {
+					v, ids = v.plus(binnedVolume(j)), append(ids, j.ID)
+				}
 			}
 		}
 		return nil
@@ -304,7 +312,7 @@ func (s *scheduler) readPage(after store.JobPos, to int64, f func(page []store.J
 	case <-s.master.ctx.Done():
 		return after, &broker.Error{Kind: broker.KindNotMaster, Op: "manage scheduled messages", Err: s.master.ctx.Err()}
 	}
-	page, err := s.master.cfg.Store.Jobs(after, jobRemovals, jobBytes)
+	page, err := s.master.cfg.Store.Jobs(after, jobsPerPage, jobBytes)
 	if err != nil {
 		return after, &broker.Error{Kind: broker.KindInternal, Op: "manage scheduled messages", Err: err}
 	}

@@ -36,6 +36,40 @@ func (r *rig) wantJobs(ids ...string) {
 	}
 }
 
+func TestReceivedMessageIsScheduledAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		c := r.connect("")
+		c.subscribe(broker.Spec{Destination: queueNamed("q")})
+		m := persistent(queueNamed("q"), "m").With(propJob, "old").With(propDelay, int64(60_000))
+		began := time.Now()
+		c.send(m, nil)
+		time.Sleep(time.Minute - time.Second)
+		r.wantJobs(m.ID)
+		if id := textProperty(c.expect("m")[0].Message, propJob); id != jobName(1) || time.Since(began) < time.Minute {
+			t.Errorf("the message has arrived after %v with the job id %s", time.Since(began), id)
+		}
+		r.must(c.c.SendFrom(broker.Producer{Forwarded: true}, m, nil, nil))
+		c.expect("m")
+		r.wantJobs()
+	})
+}
+
+// An application's removal uses the bin, but does not depend on it.
+func TestCanceledJobsGoToTheBin(t *testing.T) {
+	for limit, kept := range map[int64]uint64{1 << 20: 3, 1: 0} {
+		r := newRig(t, func(c *Config) { c.Bin.Keep, c.Bin.Bytes = time.Hour, limit })
+		c := r.connect("")
+		for _, body := range []string{"a", "b", "c"} {
+			c.send(persistent(queueNamed("q"), body).With(propDelay, int64(3_600_000)), nil)
+		}
+		r.must(c.cancel(jobName(1)))
+		r.must(c.manage(actionRemoveAll))
+		r.wantJobs()
+		r.wantInBin(kept)
+	}
+}
+
 func TestCancelByMessageID(t *testing.T) {
 	r := newRig(t, nil)
 	o := r.connect("")
@@ -242,8 +276,9 @@ func TestRapidJobReachesTheBin(t *testing.T) {
 }
 
 func TestOrdinaryUserCannotMoveJobsToTheBin(t *testing.T) {
-	r := newRig(t, func(c *Config) { withBin(c); withPermissions(c) })
+	r := newRig(t, func(c *Config) { withBin(c); withPermissions(c); c.Bin.Bytes = 1500 }) // the job would fill more than half
 	o, m := r.login("rwa"), scheduledTo(queueNamed("t.q"), "own")
+	m.Body = make([]byte, 800)
 	o.send(m, nil)
 	remove := func() error {
 		return o.manage(actionRemove, message.Property{Name: propJob, Value: jobName(1)}, message.Property{Name: propJobMove, Value: true})

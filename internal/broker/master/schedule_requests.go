@@ -28,8 +28,8 @@ const (
 	actionRemoveAll = "REMOVEALL" // remove all jobs
 )
 
-// jobRemovals is how many jobs one batch removes.
-const jobRemovals = 500
+// jobsPerPage is how many jobs a request reads at once.
+const jobsPerPage = 500
 
 // ChangesSchedules reports whether a message asks the broker to remove scheduled messages.
 func (b *Broker) ChangesSchedules(m *message.Message) bool {
@@ -77,16 +77,14 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 		if n, err = c.jobToRemove(name); err != nil || n == 0 {
 			break
 		}
-		if !moves {
-			var b store.Batch
-			b.Unschedule(n)
-			c.propose(&op{name: "remove job", done: done, applied: ignoreOutcome}, &b)
-			return nil
+		if moves {
+			err = c.removeMovedJob(name, n, listedDue(m))
+		} else {
+			err = unlessGone(c.master.scheduler.discardJob(c.canceling(), name, n, 0))
 		}
-		err = c.removeMovedJob(name, n, listedDue(m))
 	case actionRemoveAll:
 		if err = c.awaitRequests(); err == nil {
-			return c.removeJobs(from, to, done)
+			err = c.master.scheduler.discardJobs(c.canceling(), from, to, func(j *store.Job) bool { return c.mayRemove(j) == nil })
 		}
 	}
 	if err == nil {
@@ -108,7 +106,7 @@ func (c *localConn) awaitRequests() error {
 	}
 }
 
-// ignoreOutcome is the applied callback of a removal whose job may no longer exist.
+// ignoreOutcome is the applied callback of an operation whose outcome does not matter.
 func ignoreOutcome(*op, store.Result) error { return nil }
 
 // dueRange returns the range of due times that a management message selects. The range is unlimited
@@ -129,24 +127,6 @@ func dueRange(m *message.Message) (from, to int64, err error) {
 		return 0, 0, broker.Errorf(broker.KindInvalidArgument, "manage scheduled messages", "properties %s and %s: %v", propStart, propEnd, err)
 	}
 	return max(from, 1), to, nil
-}
-
-// removeJobs removes jobs in batches; done is called after the last.
-func (c *localConn) removeJobs(from, to int64, done func(error)) error {
-	err := c.master.scheduler.eachJob(from, to, func(page []store.Job) error {
-		var b store.Batch
-		for i := range page {
-			if c.mayRemove(&page[i]) == nil {
-				b.Unschedule(page[i].ID)
-			}
-		}
-		c.propose(&op{name: "remove jobs", applied: ignoreOutcome}, &b)
-		return c.usable("remove jobs")
-	})
-	if err == nil {
-		c.submit(&op{name: "remove jobs", done: done})
-	}
-	return err
 }
 
 // browseJobs sends a non-persistent copy of each scheduled message, with its scheduling properties
@@ -301,7 +281,7 @@ func (c *localConn) checkListedJob(name string, due int64) error {
 }
 
 // removeMovedJob executes a migration's REMOVE request. It succeeds if the job is gone, because the request may be a
-// repetition. An ordinary user must not be able to fill the bin.
+// repetition. Unlike an application's request, it is refused if the bin cannot keep the job.
 func (c *localConn) removeMovedJob(name string, n store.JobID, due int64) error {
 	if c.master.cfg.Bin.Keep > 0 {
 		if err := c.mayMigrate(); err != nil {
@@ -395,8 +375,8 @@ func (c *localConn) sendReply(m *message.Message) error {
 func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 	const op = "remove job"
 	n, isJobID, err := c.master.scheduler.ids.parse(op, name)
-	if err != nil || isJobID && !c.authEnabled() {
-		return n, err
+	if err != nil {
+		return 0, err
 	}
 	if err := c.awaitRequests(); err != nil {
 		return 0, err

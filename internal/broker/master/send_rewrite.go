@@ -53,7 +53,7 @@ func (c *localConn) assignedUserID() string {
 
 // rewrite returns m, the checked message of s, with the headers that are stored. It also sets s.retain.
 func (c *localConn) rewrite(s *outgoing, m *message.Message) *message.Message {
-	if s.producer.Forwarded {
+	if m = c.withoutOldJob(s, m); s.producer.Forwarded {
 		m = c.withOwners(m)
 	} else if c.migrates() && !policy.IsMigrationQueue(m.Destination) {
 		m = withJobOwner(m, "") // the job is gone, or has a new id

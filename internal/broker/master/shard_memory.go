@@ -146,7 +146,7 @@ func (s *shard) expire(box *mailbox, now int64) {
 // limits.
 func (b *mailbox) excess() (n, bytes int) {
 	p := b.policy()
-	if !p.DropsOldest() || b.isTopicSubscriber() {
+	if b.noteLimit(p); !p.DropsOldest() || b.isTopicSubscriber() {
 		return 0, 0
 	}
 	v := b.droppable(b.volume().over(p))

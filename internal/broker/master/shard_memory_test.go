@@ -172,7 +172,7 @@ func TestOversizedMessageDisplacesNothing(t *testing.T) {
 				r := newRig(t, func(c *Config) {
 					c.Policies.Entries = []policy.Entry{{Pattern: name, Policy: policyWith(func(p *policy.Policy) {
 						p.QueueBytes, p.Overflow, p.WindowMessages = 5000, policy.OverflowDropOldest, 2
-						p.DeadLetter.Kind, p.DeadLetter.ProcessNonPersistent = kind, true
+						p.DeadLetter.Kind, p.DeadLetter.ProcessNonPersistent = kind, policy.KeepAll
 					})}}
 				})
 				c := r.connect("")
@@ -303,7 +303,7 @@ func TestOversizedMessageThatItsDLQRefusesIsDelivered(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.Policies.Entries = []policy.Entry{
 					{Pattern: "q", Policy: policyWith(func(p *policy.Policy) {
-						p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, policy.OverflowDropOldest, true
+						p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, policy.OverflowDropOldest, policy.KeepAll
 					})},
 					{Pattern: dlq, Policy: policyWith(func(p *policy.Policy) { p.QueueBytes = 5000 })},
 				}

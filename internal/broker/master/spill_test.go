@@ -361,7 +361,7 @@ func TestOffloadedDeliveries(t *testing.T) {
 	} {
 		for _, full := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, full disk %v", name, full), func(t *testing.T) {
-				r, spill := spillRig(t, offloadPending, func(c *Config) { c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true })
+				r, spill := spillRig(t, offloadPending, func(c *Config) { c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = policy.KeepAll })
 				spill.full.Store(full)
 				finish(t, r)
 				r.until("the spill is empty", func() bool { return spill.Usage() == 0 && r.depth(q) == 0 })

@@ -17,6 +17,20 @@ const (
 	DeadLetterDiscard    DeadLetterKind = "discarding"
 )
 
+// A Keep says which undeliverable non-persistent messages are dead-lettered.
+type Keep string
+
+// The values of processNonPersistent. ActiveMQ has only the last two.
+const (
+	KeepFailed Keep = "failed" // those that were rejected or exceeded the redelivery limit
+	KeepAll    Keep = "true"
+	KeepNone   Keep = "false"
+)
+
+func (k Keep) covers(cause queue.Cause) bool {
+	return k == KeepAll || k == KeepFailed && (cause == queue.Rejected || cause == queue.Exhausted)
+}
+
 // DeadLetter configures the handling of undeliverable messages.
 type DeadLetter struct {
 	Kind                 DeadLetterKind `attr:"deadLetterStrategy"`
@@ -30,14 +44,14 @@ type DeadLetter struct {
 	PerDurable           bool           `attr:"destinationPerDurableSubscriber"` // append the client id and subscription name for a durable subscription
 	ProcessFailed        bool           `attr:"processFailed"`                   // keep messages that were rejected or exceeded the redelivery limit
 	ProcessExpired       bool           `attr:"processExpired"`
-	ProcessNonPersistent bool           `attr:"processNonPersistent"`
+	ProcessNonPersistent Keep           `attr:"processNonPersistent"`
 	Expiration           time.Duration  `attr:"deadLetterExpiration"` // time to live of a dead letter; 0: unlimited
 }
 
 // Discards reports whether p discards an undeliverable message.
 func (p *DeadLetter) Discards(volatile bool, cause queue.Cause) bool {
 	switch {
-	case p.Kind == DeadLetterDiscard, volatile && !p.ProcessNonPersistent:
+	case p.Kind == DeadLetterDiscard, volatile && !p.ProcessNonPersistent.covers(cause):
 		return true
 	case cause == queue.Expired:
 		return !p.ProcessExpired

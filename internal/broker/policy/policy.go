@@ -158,7 +158,7 @@ func Default() Policy {
 		DeadLetter: DeadLetter{
 			Kind: DeadLetterShared, Queue: "ActiveMQ.DLQ",
 			QueuePrefix: "ActiveMQ.DLQ.Queue.", TopicPrefix: "ActiveMQ.DLQ.Topic.",
-			ProcessFailed: true, ProcessExpired: true,
+			ProcessFailed: true, ProcessExpired: true, ProcessNonPersistent: KeepFailed,
 		},
 		ExpirePeriod: 30 * time.Second, ExpirePage: 400,
 		WindowMessages: 2000, WindowBytes: 4 << 20, PendingBytes: 4 << 20,

@@ -150,8 +150,10 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		return err
 	}
 	if r.FormValue("action") == "unsubscribe" && r.FormValue("clientId") != "" {
-		g.readers.unsubscribe(keyOf(s, r.FormValue("clientId")))
-		return nil
+		key := keyOf(s, r.FormValue("clientId"))
+		g.readers.unsubscribe(key)
+		_, err := b.PollerWasInterrupted(key.String()) // the client no longer needs to learn that
+		return err
 	}
 	to, err := g.destination(r, b)
 	if err != nil {
@@ -350,13 +352,19 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 	}
 	c.expireAt(expires)
 	served, subKey, answered := false, subscriptionKey{from, r.Header.Get("selector")}, func() {}
+	oneShot := strings.EqualFold(r.FormValue("oneShot"), "true")
 	defer func() {
-		if !served || strings.EqualFold(r.FormValue("oneShot"), "true") {
+		if !served || oneShot {
 			c.closeSubscription(subKey)
 		}
 		release(len(c.subs) > 0)
 		answered()
 	}()
+	if key.client != "" && subKey.hasTopic() {
+		if err := c.joinTopics(b, key, !oneShot); err != nil {
+			return err
+		}
+	}
 	d, err := c.receive(r.Context(), subKey, s.Now(), wait)
 	if d != nil || errors.Is(context.Cause(r.Context()), model.ErrForbidden) {
 		if err := webaccess.RequestOf(r.Context()).Lapsed(); err != nil {

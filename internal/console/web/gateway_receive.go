@@ -3,6 +3,8 @@ package web
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,13 +13,14 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 )
 
 const (
-	readerIdleTimeout = 10 * time.Minute // an unused reader with a client id is closed after this time
-	maxReaders        = 1000             // for each user
+	readerIdleTimeout = master.PollerTimeout // an unused reader with a client id is closed after this time
+	maxReaders        = 1000                 // for each user
 )
 
 // errBusy is returned when a concurrent request uses the same client id.
@@ -50,7 +53,7 @@ type reader struct {
 
 	expiry *time.Timer // closes the reader when the token of its last request expires; nil without a client id
 
-	collecting atomic.Bool // the reader has a topic subscription, and no request that would report its end
+	poller atomic.Pointer[master.Poller] // set while the reader has a client id and a topic subscription
 }
 
 type subscriptionKey struct {
@@ -185,6 +188,29 @@ func (r *reader) connect(s *model.Session) error {
 	return nil
 }
 
+// joinTopics precedes a request for a topic with a client id. It returns errInterrupted if the client's earlier
+// subscriptions have ended unexpectedly, here or at an earlier master. stays means that the subscription outlives the request.
+func (r *reader) joinTopics(b *master.Scope, key readerKey, stays bool) error {
+	if r.poller.Load() != nil {
+		return nil
+	}
+	if interrupted, err := b.PollerWasInterrupted(key.String()); interrupted {
+		return errInterrupted
+	} else if err != nil || !stays {
+		return err
+	}
+	p, err := b.AddPoller(key.String())
+	r.poller.Store(p)
+	return err
+}
+
+// leaveTopics records that the client expects no further topic messages.
+func (r *reader) leaveTopics() {
+	if p := r.poller.Swap(nil); p != nil {
+		p.Remove()
+	}
+}
+
 // receive waits for a message, and returns nil if none arrives in time. The caller must acknowledge
 // the message.
 func (r *reader) receive(ctx context.Context, subKey subscriptionKey, now time.Time, wait time.Duration) (*broker.Delivery, error) {
@@ -271,6 +297,8 @@ type readerKey struct {
 	ofBroker     bool
 }
 
+func (k readerKey) String() string { return fmt.Sprintf("%q %q %t", k.user, k.client, k.ofBroker) }
+
 func keyOf(s *model.Session, client string) readerKey {
 	return readerKey{s.User.Name, client, s.User.OfBroker}
 }
@@ -281,8 +309,6 @@ type readers struct {
 	all map[readerKey]*reader
 
 	answers map[readerKey][]context.Context // see beginAnswer; the client id may be empty
-
-	interrupted sync.Map // readerKey to the time of the interruption, until a request gets errInterrupted
 }
 
 // acquire returns the reader for a request, and a function to call when the request ends. Pass
@@ -304,11 +330,8 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 		}
 	}
 	return r, func(keep bool) {
-		for subKey := range r.subs {
-			if subKey.hasTopic() {
-				r.collecting.Store(true)
-				break
-			}
+		if !r.isClosed() && !slices.ContainsFunc(slices.Collect(maps.Keys(r.subs)), subscriptionKey.hasTopic) {
+			r.leaveTopics()
 		}
 		if r.idle.Reset(readerIdleTimeout); !keep || r.isClosed() {
 			rs.drop(key, r)
@@ -365,7 +388,6 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 			}
 			if old.grant == grant {
 				old.warned = false
-				old.collecting.Store(false)
 				old.idle.Stop()
 				return old, false, nil
 			}
@@ -376,9 +398,6 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 			}
 		}
 		rs.dropLocked(key, old)
-	}
-	if _, found := rs.interrupted.LoadAndDelete(key); found {
-		return nil, false, errInterrupted
 	}
 	account := limits.UserKey(key.user)
 	if rs.countOf(account) >= maxReaders {
@@ -429,15 +448,14 @@ func (rs *readers) dropLocked(key readerKey, r *reader) {
 		return
 	}
 	delete(rs.all, key)
-	if r.cause != nil && r.collecting.Load() {
-		now := time.Now()
-		rs.interrupted.Store(key, now)
-		time.AfterFunc(readerIdleTimeout, func() { rs.interrupted.CompareAndDelete(key, now) })
-	}
 }
 
 func (r *reader) end() {
-	r.Close(nil)
+	if r.Close(nil); r.cause == nil {
+		r.leaveTopics()
+	} else if p := r.poller.Swap(nil); p != nil { // until then, the record reports the interruption
+		time.AfterFunc(readerIdleTimeout, p.Remove)
+	}
 	r.idle.Stop()
 	r.expiry.Stop()
 	r.mu.Lock()
@@ -453,7 +471,6 @@ func (rs *readers) unsubscribe(key readerKey) {
 	rs.awaitAnswers(key)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	rs.interrupted.Delete(key)
 	if r := rs.all[key]; r != nil {
 		delete(rs.all, key)
 		r.end()

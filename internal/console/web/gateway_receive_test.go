@@ -72,6 +72,40 @@ func TestReaderEndsWithItsConnection(t *testing.T) {
 	})
 }
 
+func TestPollerLearnsOfAChangeOfMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := station.New(t, master.Config{})
+		var g http.Handler
+		failover := func() { // the next master is another process, with its own gateway
+			time.Sleep(time.Second) // virtual time
+			st.Failover()
+			g = newGateway(func() []webaccess.PathSpec { return nil }, nil)
+		}
+		want := func(status int, method, query string) {
+			t.Helper()
+			w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
+			if g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, messagesPath+"/news?readTimeout=0&"+query, nil)); w.Code != status {
+				t.Errorf("%s: status %d, want %d: %s", query, w.Code, status, w.Body)
+			}
+			synctest.Wait()
+		}
+		failover()
+		for _, client := range []string{"returns", "late", "left"} {
+			want(http.StatusNoContent, http.MethodGet, "clientId="+client)
+		}
+		want(http.StatusOK, http.MethodPost, "clientId=left&action=unsubscribe")
+		failover()
+		want(http.StatusConflict, http.MethodGet, "clientId=returns")
+		for _, client := range []string{"returns", "left", "new"} {
+			want(http.StatusNoContent, http.MethodGet, "clientId="+client)
+		}
+		time.Sleep(readerIdleTimeout + time.Second)
+		for _, client := range []string{"returns", "late"} {
+			want(http.StatusNoContent, http.MethodGet, "clientId="+client)
+		}
+	})
+}
+
 func TestRenewedTokenKeepsTheSubscription(t *testing.T) {
 	dir, tokens := t.TempDir(), issuer.New(t) // its listener would stop the simulated clock
 	ca.File(t, dir, "keys.json", []byte(tokens.KeySet()))
@@ -106,6 +140,7 @@ func TestRenewedTokenKeepsTheSubscription(t *testing.T) {
 				t.Errorf("the request has waited for %v, want %v", time.Since(start), lifetime)
 			}
 			want(http.StatusUnauthorized, http.MethodGet, first)
+			want(http.StatusConflict, http.MethodGet, token("staff")) // the subscription has ended with the token
 			subscribe := func() {
 				r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, messagesPath+"/news?clientId=c&readTimeout=0", nil)
 				r.Header.Set("Authorization", "Bearer "+token("staff"))

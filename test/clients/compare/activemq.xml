@@ -6,7 +6,7 @@
       <policyMap>
         <policyEntries>
           <policyEntry queue="compare.>">
-            <deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ." useQueueForQueueMessages="true"/></deadLetterStrategy>
+            <deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ." useQueueForQueueMessages="true" processNonPersistent="false"/></deadLetterStrategy>
           </policyEntry>
           <policyEntry queue="compare.priorities-in-order" prioritizedMessages="true"/>
           <policyEntry queue="compare.exclusive-by-policy" allConsumersExclusiveByDefault="true"/>

@@ -58,7 +58,8 @@ func repeats(w *wire.Message) bool {
 
 // update adds the broker's properties, such as the failure cause of a dead-lettered message, to the
 // encoded sections, and sets the current expiration. All other values keep their encoding.
-// Each delivery of a repeating job gets its own id, and the job's id, so that a forwarded copy starts no further job.
+// Each delivery of a repeating job gets its own id and the job's id. It loses its schedule, so that a forwarded
+// copy starts no further job.
 func (o outgoing) update(sections []byte) []byte {
 	w, err := wire.DecodeLeniently(sections)
 	if err == nil && o.lacksReplyType() && lookUp(w.MessageAnnotations, string(annotationReplyTo)) == nil {
@@ -73,6 +74,12 @@ func (o outgoing) update(sections []byte) []byte {
 	repetition := o.fired() && repeats(w)
 	if !repetition && !o.changed() {
 		return sections
+	}
+	if repetition {
+		sections = withoutSchedule(sections, w)
+		if w, err = wire.DecodeLeniently(sections); err != nil {
+			return sections
+		}
 	}
 	if added := o.added(w.ApplicationProperties, repetition); added != nil {
 		sections = wire.Splice(sections, w.Sections, wire.TypeApplicationProperties, func(all [][]byte) [][]byte { return append(all, added...) })
@@ -93,8 +100,32 @@ func (o outgoing) update(sections []byte) []byte {
 	return withField(sections, w, fieldExpiry, wire.Timestamp(o.m.Expiration))
 }
 
+// withoutSchedule returns sections without the annotations and properties that describe a job. w is the decoded form of sections.
+func withoutSchedule(sections []byte, w *wire.Message) []byte {
+	ofJob := func(p wire.Pair) bool {
+		name := keyText(p.Key)
+		return name == propJob || strings.HasPrefix(name, prefixScheduled) || strings.HasPrefix(name, "x-opt-delivery-")
+	}
+	remove := func(section wire.Type, pairs wire.Map) {
+		if !slices.ContainsFunc(pairs, ofJob) {
+			return
+		}
+		sections = wire.Splice(sections, w.Sections, section, func(all [][]byte) (kept [][]byte) {
+			for i, pair := range slices.Collect(slices.Chunk(all, 2)) {
+				if i >= len(pairs) || !ofJob(pairs[i]) {
+					kept = append(kept, pair...)
+				}
+			}
+			return kept
+		})
+	}
+	remove(wire.TypeApplicationProperties, w.ApplicationProperties) // the later section first
+	remove(wire.TypeMessageAnnotations, w.MessageAnnotations)
+	return sections
+}
+
 // added returns the encoded keys and values of the properties that the sender did not send.
-// The job id of a single delay is left out if it is the only change, so that a consumer can delay the message again.
+// The job id of a single delay is left out if it is the only change, so that the message keeps its bytes.
 func (o outgoing) added(sent wire.Map, repetition bool) (elements [][]byte) {
 	known := map[string]bool{propJob: !repetition && o.m.Native.Properties == len(o.m.Properties)}
 	for _, p := range sent {
