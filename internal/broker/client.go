@@ -23,6 +23,7 @@ type Client struct {
 	Cancel    context.CancelFunc
 	Ended     atomic.Bool // Outlet.Close or Conn.Close was called
 	Dropped   atomic.Bool // the broker has ended the connection, and not because its client has logged in again
+	SignedOff atomic.Bool // SignOff was called
 
 	host         *Host
 	info         ConnInfo
@@ -37,6 +38,8 @@ func (c *Client) Init(host *Host, info ConnInfo, out Outlet) {
 func (c *Client) ID() string             { return c.info.ID }
 func (c *Client) Info() *ConnInfo        { return &c.info }
 func (c *Client) Budget() *budget.Budget { return c.host.Budget }
+
+func (c *Client) SignOff() { c.SignedOff.Store(true) }
 
 func (c *Client) UserID() string {
 	if p := c.Principal.Load(); p != nil {

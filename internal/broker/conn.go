@@ -48,13 +48,17 @@ type Conn interface {
 	After(done func(error))
 
 	// Close ends the connection from the protocol's side. It rolls back open transactions, returns
-	// unacknowledged messages to their queues, and deletes temporary destinations. The delivery count
-	// of a returned message is raised to at least 1, but repeated connection losses do not raise it
-	// further. Close also publishes the connection's Will, or starts its delay.
+	// unacknowledged messages to their queues, and deletes temporary destinations. Unless SignOff was
+	// called or the broker has ended the connection, it counts as lost: the message that the client was
+	// processing has one more failed delivery. Close also publishes the connection's Will, or starts its delay.
 	//
 	// Close does not wait for the log and may be called more than once. Requests in flight still
 	// complete.
 	Close()
+
+	// SignOff records that the client has announced its disconnect, so the end of the connection is no
+	// failure of a message. It is unnecessary if the protocol closes the subscriptions first.
+	SignOff()
 
 	// Leave reports that the client has disconnected while the protocol is still processing its last
 	// requests. Leave closes the consumers and releases the client id. The protocol calls Close

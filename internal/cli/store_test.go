@@ -91,7 +91,7 @@ func TestDivergedStore(t *testing.T) {
 			t.Errorf("want every subscription that a routing rule may feed:\n%s", list)
 		}
 		summary := expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
-		if !strings.Contains(summary, "4 redelivered") {
+		if !strings.Contains(summary, "2 redelivered") {
 			t.Errorf("the salvaged messages lack the redelivered flag: %s", summary)
 		}
 	})

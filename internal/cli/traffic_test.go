@@ -95,7 +95,7 @@ func TestQuietMigrationPrintsWarnings(t *testing.T) {
 	}
 }
 
-// An AMQP sender can reuse a message id, and all pending messages have the redelivered flag after a failover.
+// An AMQP sender can reuse a message id, and pending messages can have the redelivered flag after a failover.
 func TestConsumerPrintsMessagesWithOneID(t *testing.T) {
 	n := solo.Start(t, master.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })

@@ -221,6 +221,7 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 	if st := n.replica.Status(); st.Role != replica.Leader {
 		return false
 	} else if len(st.Peers) == 0 {
+		f.master.sealMarks(ctx)
 		if report := f.master.withoutHandover(errors.New("no other node can take the messages that are only in memory")); report.Discarded > 0 {
 			report.At = n.env.Now()
 			n.lastTransfer.Store(&report)
@@ -377,6 +378,18 @@ func (r *masterRole) beginHandover(ctx context.Context, lossless bool) {
 func (r *masterRole) passOn(ctx context.Context) {
 	if report, _, _ := r.handOver(ctx, time.Time{}, false); report != (console.Handover{}) {
 		r.n.recordTransfer(report)
+	}
+}
+
+// sealMarks spares the undelivered messages of a stopping standalone node the redelivered flag. r may be nil.
+func (r *masterRole) sealMarks(ctx context.Context) {
+	if r == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(time.Second))
+	defer cancel()
+	if err := r.broker.SealMarks(ctx); err != nil {
+		r.n.log.Warn("Some undelivered messages will have the redelivered flag after the restart", "error", err)
 	}
 }
 

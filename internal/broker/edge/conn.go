@@ -190,7 +190,7 @@ func (c *line) Close() {
 		return
 	}
 	ec.closing = true
-	q := ec.main.request(relaywire.CallClose, relaywire.ConnEnd{Dropped: c.Dropped.Load()})
+	q := ec.main.request(relaywire.CallClose, c.ending())
 	q.update = func(a *answer) {
 		ec.recordDiscarded(a)
 		ec.gone = true
@@ -203,9 +203,14 @@ func (c *line) Leave() {
 	ec := c.ec
 	ec.e.mu.Lock()
 	ec.leaving = true
-	q := ec.main.request(relaywire.CallLeave, relaywire.ConnEnd{Dropped: c.Dropped.Load()})
+	q := ec.main.request(relaywire.CallLeave, c.ending())
 	q.update = func(*answer) { ec.left() }
 	ec.release(q)
+}
+
+// ending describes the end of the connection for the master.
+func (c *line) ending() relaywire.ConnEnd {
+	return relaywire.ConnEnd{Dropped: c.Dropped.Load(), Lost: !c.SignedOff.Load()}
 }
 
 // left records that the master has closed the consumers and released the client id. Edge.mu is held.

@@ -44,6 +44,7 @@ type Seen struct {
 	Message     *message.Message // read-only
 	Count       int              // failed deliveries
 	Redelivered bool
+	Losses      int           // connections that were lost in this term while their consumers may have been processing the message
 	Consumer    *subscription // the consumer that holds the message, or nil
 	Due         time.Time     // time of a delayed redelivery; zero if there is none
 	Parked      bool          // the message waits for the owner of its group
@@ -170,6 +171,7 @@ func (v *browseQuery) add(e *queue.Entry) {
 	if machine := v.browser.at.Load().machine; machine != nil {
 		if now := machine.Find(e.Place); now != nil {
 			s.Count, s.Redelivered, s.Parked = int(now.Count), now.Redelivered, now.State() == queue.Parked
+			s.Losses = now.Losses()
 			s.busy = now.Busy()
 			if due := now.Due(); due > 0 {
 				s.Due = time.UnixMilli(due)

@@ -106,6 +106,7 @@ func (c *localConn) Close() {
 	txs, temps := c.mu.txs, c.mu.temps
 	c.mu.txs, c.mu.temps = nil, nil
 	c.mu.Unlock()
+	c.reportLoss()
 	for tx := range txs {
 		tx.abandon()
 	}
@@ -127,6 +128,7 @@ func (c *localConn) Leave() {
 		return
 	}
 	c.left.Store(true)
+	c.reportLoss()
 	c.endSubscriptions()
 	c.master.conns.releaseClientID(c) // last, so that the next connection with this client id finds the durable subscriptions inactive
 }

@@ -74,7 +74,11 @@ func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cau
 	case queue.Expired:
 		return fmt.Sprintf("java.lang.Throwable: Message Expired. Expiration:%d", m.Expiration)
 	case queue.Exhausted:
-		return fmt.Sprintf("Delivery[%d] exceeds redelivery policy limit: %d", e.Count, box.policy().MaxRedeliveries)
+		text := fmt.Sprintf("Delivery[%d] exceeds redelivery policy limit: %d", e.Count, box.policy().MaxRedeliveries)
+		if e.Losses() > 1 {
+			text += "; its consumers lost their connections while they held the message"
+		}
+		return text
 	case queue.Overflow:
 		return "The queue was full"
 	}

@@ -140,8 +140,8 @@ func (s *subscription) topicMailbox() *mailbox {
 // endWithConn ends a subscription whose connection is closing.
 func (s *subscription) endWithConn() {
 	c := s.conn
+	defer s.end(queue.Seen)
 	if !c.expected.Load() {
-		s.end(queue.Lost)
 		return
 	}
 	s.noteUnacknowledged()
@@ -151,7 +151,6 @@ func (s *subscription) endWithConn() {
 			box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
 		}
 	}
-	s.end(queue.Seen)
 }
 
 // detach moves the topics and the mailbox of a subscription to a detached subscription. It reports

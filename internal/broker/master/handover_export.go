@@ -39,9 +39,9 @@ func (h *handoverProgress) export(ctx context.Context, wills []*handover.Will) (
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ms.ctx, cancel)()
-	// The shards propose their pending moves, the log completes the requests in flight, and the
+	// The shards propose their pending moves and final marks, the log completes the requests in flight, and the
 	// shards handle the resulting events.
-	for _, step := range []func(context.Context) error{ms.syncShards, h.fence, ms.syncLog, ms.syncShards} {
+	for _, step := range []func(context.Context) error{ms.syncShards, ms.marks.seal, h.fence, ms.syncLog, ms.syncShards} {
 		if err := step(ctx); err != nil {
 			return HandoverReport{}, err
 		}

@@ -70,6 +70,7 @@ type mailbox struct {
 	// Only the shard uses the following fields.
 	machine         *queue.Machine
 	tail            uint64 // highest Seq in an arrival event; the store may be ahead
+	recoveredTail   uint64 // highest Seq that earlier masters have assigned
 	dirty           bool
 	lowMemory       bool
 	bytes           int // memory of the machine, as last added to shard.bytes

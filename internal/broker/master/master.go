@@ -42,6 +42,7 @@ type master struct {
 	reloader    reloader
 	separators  pathSeparators
 	upgrade     formatUpgrade
+	marks       deliveryMarks
 	openTxs     openTransactions
 	unlogged    atomic.Int64 // see maxUnlogged
 	branches    branches     // XA branches
@@ -80,6 +81,10 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.ruleSet.Store(rules)
 	ms.ctx, ms.cancel = context.WithCancel(ctx)
 	if err := ms.upgrade.raiseLevel(); err != nil {
+		ms.cancel()
+		return nil, err
+	}
+	if err := ms.marks.init(ms); err != nil {
 		ms.cancel()
 		return nil, err
 	}

@@ -84,6 +84,9 @@ func (c *localConn) prepareEnd(end relaywire.ConnEnd) {
 	if end.Dropped {
 		c.Dropped.Store(true)
 	}
+	if !end.Lost {
+		c.SignOff()
+	}
 	c.awaitLastSends()
 	if n := c.countDiscarded(); n > c.discarded.Swap(n) {
 		c.master.cfg.Logger.Warn("A planned disconnect discards the messages of a client's temporary queues and non-durable subscriptions", "client", broker.Clip(c.name()), "node", c.Info().Node, "discarded", n)

@@ -193,9 +193,6 @@ func (s *routeScenario) got(out *strings.Builder, who string, acknowledge bool) 
 		if o := d.Original(); !o.IsZero() {
 			fmt.Fprintf(out, ", sent to %s", o)
 		}
-		if d.Redelivered {
-			fmt.Fprint(out, ", redelivered")
-		}
 		fmt.Fprintln(out)
 	}
 	if acknowledge {

@@ -82,6 +82,7 @@ type shard struct {
 	paused    bool        // dispatch waits for the lease or for the log
 	failed    []*page     // failed reads to retry
 	moves     dlqMoves
+	marks     markBatch
 	alarms    alarms
 	handled   int64      // bytes in flight of the events of this round; see releaseHandled
 	arrival   uint64     // the highest event.arrival that was handled
@@ -387,6 +388,9 @@ func (s *shard) act(box *mailbox, now int64) {
 	if n <= 0 && bytes <= 0 && box.intake.stalled.Load() {
 		box.intake.stalled.Store(false)
 	}
+	if s.master.upgrade.isRaised() {
+		m.RequireMarks()
+	}
 	m.Dispatch(now)
 	box.limitGroups()
 	s.perform(box)
@@ -395,18 +399,7 @@ func (s *shard) act(box *mailbox, now int64) {
 	if len(box.pulls) > 0 {
 		s.checkPulls(box, now)
 	}
-	s.alarms.at(box, earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt(now)))
-}
-
-// earliest returns the smallest non-zero time, or 0 if there is none.
-func earliest(times ...int64) int64 {
-	first := int64(0)
-	for _, t := range times {
-		if t != 0 && (first == 0 || t < first) {
-			first = t
-		}
-	}
-	return first
+	s.alarms.at(box, queue.Earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt(now)))
 }
 
 // fireAlarms marks the mailboxes whose alarms are due.
@@ -440,6 +433,8 @@ func (s *shard) perform(box *mailbox) {
 			s.logCount(box.id, box.pos(f.Entry), f.Entry.Count)
 			s.counted = append(s.counted, box)
 			box.addUnlogged(1)
+		case queue.Mark:
+			s.marks.add(box, f.N)
 		case queue.Delay:
 			delays = true
 		case queue.Purged:
@@ -518,8 +513,9 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 	f.Entry.Value = nil
 }
 
-// flush logs the pending moves and the changed delivery counts.
+// flush logs the marks, the pending moves and the changed delivery counts.
 func (s *shard) flush() {
+	s.marks.propose(s)
 	s.moves.propose(s)
 	s.flushCounts()
 }

@@ -339,7 +339,7 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *message.Message) error {
 	box.initEntry(e, storedPlace(st.Pos), m)
 	e.Count, e.Stored = st.Count, len(st.Header)+int(st.BodySize)
-	e.Inherited = st.Count == 0 && (e.Inherited || st.Index < l.s.master.cfg.Store.TermIndex())
+	e.Inherited = st.Count == 0 && (e.Inherited || l.s.master.marks.mayHaveDelivered(st))
 	e.Redelivered = st.Count > 0 || e.Inherited
 	if e.Count > 0 || e.Redelivered && e.Expires != 0 { // an earlier master may have stored a record for the message
 		if err := l.s.master.retained.awaitReadable(); err != nil {

@@ -119,7 +119,7 @@ func (s *shard) scan() {
 func (s *shard) expireLater(box *mailbox, expiration, now int64) {
 	const year = 365 * 24 * 3600 * 1000 // a later alarm could overflow the timer
 	if period := box.policy().ExpirePeriod.Milliseconds(); expiration != 0 && period > 0 && !box.deleted.Load() {
-		s.alarms.at(box, earliest(box.alarm, min(max(expiration, now), now+year)+int64(box.id)%period))
+		s.alarms.at(box, queue.Earliest(box.alarm, min(max(expiration, now), now+year)+int64(box.id)%period))
 	}
 }
 

@@ -14,7 +14,7 @@ func (s *subscription) Close(done func(error)) {
 func (s *subscription) CloseAfter(last int64, done func(error)) {
 	disown(s.conn, &s.conn.mu.subs, s)
 	if last == broker.DeliveriesUnknown {
-		s.end(queue.Lost)
+		s.end(queue.Seen)
 	} else {
 		s.endAfter(uint64(max(last, 0)), queue.Unread)
 	}

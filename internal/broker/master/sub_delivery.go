@@ -21,9 +21,10 @@ type delivery struct {
 	queueBytes int64     // the share of the message in maxQueueBytes; 0 if its queue had no such limit at the dispatch
 	kilobytes  uint32    // size of a message that stays in memory for an advisory; see cost
 
-	suspended bool // see Suspend; only the Outlet uses it
-	exclusive bool // the consumer was exclusive at the dispatch
-	credited  bool // the dispatch took a credit of the prefetch
+	suspended  bool // see Suspend; only the Outlet uses it
+	exclusive  bool // the consumer was exclusive at the dispatch
+	credited   bool // the dispatch took a credit of the prefetch
+	lostBefore bool // see queue.Entry.Losses
 }
 
 // newDelivery returns a delivery to the subscription with the given fields.
@@ -36,7 +37,7 @@ func (s *subscription) newDelivery(fields broker.Delivery) *delivery {
 // deliveryFor returns the delivery of an entry to the consumer. The caller sets its message and destination.
 func (l *source) deliveryFor(e *queue.Entry, now int64) *delivery {
 	d := l.sub.newDelivery(broker.Delivery{Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, Pinned: e.Pinned, At: now})
-	d.source, d.entry = l, e
+	d.source, d.entry, d.lostBefore = l, e, e.Losses() > 0
 	if e.Attempts > 0 {
 		d.RedeliveryDelay = time.Duration(l.box.policy().DelayBefore(e.Attempts)) * time.Millisecond
 	}
@@ -194,6 +195,6 @@ func (s *subscription) Withdraw(id uint64) {
 	}
 	tx.mu.Unlock()
 	if found != nil {
-		found.undo(lostAck)
+		found.undo(queue.Seen)
 	}
 }

@@ -139,7 +139,7 @@ func ackApplied(o *op, res store.Result) error {
 }
 
 // undoAck requeues the messages of an acknowledgement that failed.
-func undoAck(o *op) { o.ack.post(evReturn, queue.Lost) }
+func undoAck(o *op) { o.ack.post(evReturn, queue.Seen) }
 
 // take collects the deliveries of a span in a, and notifies their shards. Both happen under the
 // subscription's lock, so that the shards get the outcome before they get the end of the subscription.

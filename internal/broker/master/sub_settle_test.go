@@ -124,7 +124,7 @@ func TestReceivedAndRetrying(t *testing.T) {
 	b := r.connect("")
 	b.subscribe(broker.Spec{Destination: q})
 	for i, d := range b.expect("2", "3", "4") {
-		if want := []uint32{2, 1, 0}[i]; d.Count != want {
+		if want := []uint32{3, 0, 0}[i]; d.Count != want {
 			t.Errorf("%s has %d failed deliveries, want %d", bodyOf(d), d.Count, want)
 		}
 	}
@@ -160,8 +160,8 @@ func TestRollbackLeavesDeliveriesWithTheirClient(t *testing.T) {
 	settle(t, s, d[1], d[1], broker.Outcome{}, tx)
 	wantKind(t, wait(t, func(done func(error)) { s.Ack(d[1], false, nil, done) }), broker.KindInUse)
 	a.c.Close()
-	if d := b.expect("2")[0]; d.Count != 1 {
-		t.Errorf("%d failed deliveries, want 1", d.Count)
+	if d := b.expect("2")[0]; d.Count != 2 {
+		t.Errorf("%d failed deliveries, want one for the rollbacks and one for the lost connection", d.Count)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestCloseAfter(t *testing.T) {
 	}{
 		{func([]*broker.Delivery) int64 { return broker.NothingDelivered }, []bool{true, false, false, false}, []uint32{1, 0, 0, 0}},
 		{func(d []*broker.Delivery) int64 { return int64(d[2].ID) }, []bool{true, true, true, false}, []uint32{1, 1, 1, 0}},
-		{func([]*broker.Delivery) int64 { return broker.DeliveriesUnknown }, []bool{true, true, true, true}, []uint32{1, 1, 1, 1}},
+		{func([]*broker.Delivery) int64 { return broker.DeliveriesUnknown }, []bool{true, true, true, true}, []uint32{1, 0, 0, 0}},
 	} {
 		r := newRig(t, nil)
 		q := queueNamed("q")
@@ -516,10 +516,9 @@ func FuzzStateRecord(f *testing.F) {
 	})
 }
 
-// A hundred lost connections dead-letter no message, however each connection ends and whatever the
-// consumer held.
-func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
-	const messages, losses = 10, 100
+// Lost connections remove only the oldest message, however each connection ends and whatever the consumer held.
+func TestLostConnectionsSparePrefetchedMessages(t *testing.T) {
+	const messages, mostLosses = 10, 12
 	q := queueNamed("q")
 	for name, test := range map[string]struct {
 		spec      broker.Spec
@@ -564,10 +563,17 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 				}
 			}
 			r.quiet()
-			for i := range losses {
-				o := connect()
+			for i := 0; ; i++ {
+				o = connect()
 				s := o.subscribe(test.spec)
 				d := await(t, o.got)
+				if bodyOf(d) != "0" {
+					s.Close(nil)
+					o.c.Close()
+					break
+				} else if i == mostLosses {
+					t.Fatalf("the oldest message is still delivered, with the count %d", d.Count)
+				}
 				switch i % 4 {
 				case 1:
 					tx, err := o.c.Begin()
@@ -578,7 +584,7 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 				case 2:
 					o.local().Fail(errors.New("broker error"))
 				case 3:
-					if test.failovers && i%20 == 3 {
+					if test.failovers && i == 3 {
 						r.failover()
 					}
 				}
@@ -587,17 +593,15 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 			o = connect()
 			o.stuck.Store(false)
 			o.subscribe(test.spec)
-			for i := range messages {
+			for i := 1; i < messages; i++ {
 				d := o.expect(fmt.Sprint(i))[0]
-				if d.Count > 1 {
+				if d.Count > 0 {
 					t.Fatalf("%d has %d failed deliveries", i, d.Count)
 				}
 				d.Sub.Ack(d, false, nil, nil)
 			}
 			o.nothing(r)
-			if n := r.depth(message.Destination{Kind: message.Queue, Name: "ActiveMQ.DLQ"}); n != 0 {
-				t.Errorf("%d dead letters", n)
-			}
+			r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n == 1 || n == 0 && test.volatile })
 		})
 	}
 }
@@ -647,9 +651,11 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 			}
 			r := newRig(t, nil)
 			deep, light := queueNamed("deep"), queueNamed("light")
+			r.connect("").sends(deep, 1, total)
+			r.connect("").sends(light, 1, 2)
+			r.cfg.RecoveryID = "restored" // the messages then need no marks, which would also stop the dispatch
+			r.failover()
 			c, other := r.connect("c"), r.connect("")
-			c.sends(deep, 1, total)
-			c.sends(light, 1, 2)
 			received := 0
 			drain := func() {
 				for synctest.Wait(); len(c.got) > 0; synctest.Wait() {
@@ -693,8 +699,9 @@ func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
 		r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
 		c := r.connect("")
 		c.sends(q, 1, 1)
-		resume, received := r.log.pause(), 0
 		s := c.subscribe(broker.Spec{Destination: q, Prefetch: 1})
+		synctest.Wait() // the log has the message's mark
+		resume, received := r.log.pause(), 0
 		for synctest.Wait(); len(c.got) > 0 && received < 2*maxUnlogged; synctest.Wait() {
 			received++
 			s.Settle(0, (<-c.got).ID, broker.Outcome{Result: broker.Failed}, nil, nil)

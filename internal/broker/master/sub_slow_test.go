@@ -97,8 +97,8 @@ func TestSlowConsumersByCount(t *testing.T) {
 	wantKind(t, await(t, a.aborted), broker.KindResourceLimit)
 	// Only the subscription has ended. The next subscription receives its messages.
 	a.subscribe(broker.Spec{Destination: queueNamed("q")})
-	if d := a.expect("1", "2", "3")[0]; d.Count != 1 {
-		t.Fatalf("count %d, want 1", d.Count)
+	if d := a.expect("1", "2", "3")[0]; d.Count != 0 || !d.Redelivered {
+		t.Fatalf("count %d, redelivered %v, want only the flag", d.Count, d.Redelivered)
 	}
 }
 

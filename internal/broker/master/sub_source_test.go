@@ -110,12 +110,23 @@ func (r *rig) duringDelete(name string, fn func()) {
 	}
 }
 
+// deliverOnce delivers and returns the messages of a queue, so that their next delivery needs no log entry.
+func (r *rig) deliverOnce(name string, bodies ...string) {
+	r.t.Helper()
+	c := r.connect("")
+	s := c.subscribe(broker.Spec{Destination: queueNamed(name)})
+	c.expect(bodies...)
+	s.Close(nil)
+	r.quiet()
+}
+
 // A consumer that attaches during the deletion of its queue consumes from the new queue.
 func TestConsumerOfAQueueThatIsBeingDeleted(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
 	q := queueNamed("q")
 	a.sends(q, 1, 1)
+	r.deliverOnce("q", "1")
 	r.duringDelete("q", func() {
 		b.subscribe(broker.Spec{Destination: q})
 		b.expect("1")
@@ -134,6 +145,7 @@ func TestWildcardDetachesFromDeletedQueue(t *testing.T) {
 	a, b := r.connect(""), r.connect("")
 	a.sends(queueNamed("q.1"), 1, 2)
 	var s *subscription
+	r.deliverOnce("q.1", "1", "2")
 	r.duringDelete("q.1", func() {
 		s = b.subscribe(broker.Spec{Destination: queueNamed("q.>"), Prefetch: 2})
 		b.expect("1", "2")

@@ -504,6 +504,7 @@ func TestUnreadableNotesStopOnlyTheQueuesThatNeedThem(t *testing.T) {
 		m.Expiration = r.b.current().now() + time.Hour.Milliseconds()
 		c.send(m, nil)
 		c.send(persistent(queueNamed("q"), "2"), nil)
+		r.deliverOnce("expiring", "1") // only a delivered message can have a pin
 		bad := r.failNotes(1000)
 		r.failover()
 		c = r.connect("")

@@ -63,6 +63,7 @@ func (t *tracer) delivered(d *delivery, m *message.Message) {
 		r.Step = trace.StepRedelivered
 	}
 	_, r.Seq = d.Number()
+	r.Earlier = r.Seq != 0 && r.Seq <= d.source.box.recoveredTail
 	t.add(&r)
 }
 

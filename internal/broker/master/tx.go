@@ -183,7 +183,7 @@ func (t *transaction) settle(o *op, a *ackSet) {
 	}
 	t.mu.Unlock()
 	if o.err != nil {
-		a.undo(queue.Lost)
+		a.undo(queue.Seen)
 		t.Fail(o.err)
 	}
 	t.c.submit(o)
@@ -286,12 +286,12 @@ func (t *transaction) Commit(done func(error)) {
 		if c.Info().StopsAtLimit && broker.KindOf(err) == broker.KindResourceLimit {
 			c.limitRefusal.Store(new(err))
 		}
-		g.undo(queue.Lost)
+		g.undo(queue.Seen)
 		c.submit(failedOp("commit", done, err))
 		return
 	}
 	defer g.leave()
-	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Lost) }}
+	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Seen) }}
 	sends := g.sends
 	b := g.log(c.master)
 	rejected.log(c.master, b)
@@ -464,7 +464,7 @@ func (t *transaction) abandon() {
 		if a.source.sub.conn.is(t.c) {
 			a.giveBack()
 		} else {
-			a.undo(lostAck)
+			a.undo(queue.Seen)
 		}
 	}
 }
@@ -478,7 +478,7 @@ func (g *txWork) giveBack() {
 }
 
 func (a *ackSet) giveBack() {
-	a.post(evReturn, queue.Lost)
+	a.post(evReturn, queue.Seen)
 	a.source.sub.release(a, true)
 }
 

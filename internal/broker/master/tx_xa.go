@@ -136,7 +136,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	}
 	batch, err := tx.prepare(&g, x)
 	if err != nil {
-		g.undo(lostAck)
+		g.undo(queue.Seen)
 		end(false, &broker.Error{Kind: broker.KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: err})
 		return
 	}
@@ -159,7 +159,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 				return
 			}
 		case !broker.EndsConnection(err):
-			g.undo(lostAck)
+			g.undo(queue.Seen)
 		}
 		end(false, err)
 	})
@@ -258,9 +258,6 @@ func (bs *branches) pruneEpochs() {
 		e.prune(visited)
 	}
 }
-
-// lostAck is the reason with which deliveries are requeued after their acknowledgement has failed.
-const lostAck = queue.Lost
 
 func (c *localConn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
 	c.decide("commit", x, done, func(tx *transaction) {

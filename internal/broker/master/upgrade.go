@@ -57,6 +57,16 @@ func (u *formatUpgrade) raiseLater() {
 		}
 	}
 	ms.cfg.Logger.Info("All nodes are upgraded, and none can return to the previous release", "formatLevel", store.FormatLevel)
+	ms.marks.beginLater()
+}
+
+// beginLater begins the marks in the middle of a term. A dispatch that has not seen the new level can deliver only
+// messages that the store has now. After a failure, the next master flags every message and begins the marks itself.
+func (d *deliveryMarks) beginLater() {
+	applied, _, _ := d.master.cfg.Store.Applied()
+	if err := d.begin(applied + 1); err != nil {
+		d.master.logFailure(err, "Cannot begin to record deliveries; the next master flags all pending messages as redelivered")
+	}
 }
 
 // await waits until the log has store.FormatLevel, or until ctx or the term ends. Work that is due once

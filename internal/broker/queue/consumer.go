@@ -29,6 +29,7 @@ type Consumer struct {
 	flowCredit int // the part of Credit that is not returned when a delivery is settled
 	removed    bool
 	incumbent  bool // see RestoreExclusive
+	suspicion
 
 	arrival    uint64 // position in the order in which consumers joined the machine
 	membership uint64 // position in the order in which consumers joined this consumer's view
@@ -41,9 +42,9 @@ type Consumer struct {
 // machine.
 func (c *Consumer) Gone() bool { return c.removed }
 
-// canReceive reports whether c has credit and its byte budget is not full.
+// canReceive reports whether c has credit, space in its byte budget, and no running trial.
 func (c *Consumer) canReceive() bool {
-	if c.Room.Full() {
+	if c.Room.Full() || c.trial != nil {
 		return false
 	}
 	if c.Pool != nil {
@@ -196,10 +197,13 @@ func (m *Machine) Dry(c *Consumer) bool {
 	if c.removed || m.paused || m.halted {
 		return true
 	}
+	if c.trial != nil {
+		return true // a consumer that pulls a batch must settle the suspect first
+	}
 	if o := m.cs.owner(); o != nil && o != c {
 		return true // another consumer is exclusive
 	}
-	if v.active || m.reloading || len(c.parked) > 0 {
+	if v.active || m.postpones(v) || len(c.parked) > 0 {
 		return false
 	}
 	mayHaveMore := v.wantsMore || v.noCredit
@@ -213,6 +217,9 @@ func (m *Machine) Dry(c *Consumer) bool {
 	}
 	return v.cursor == endOfQueue
 }
+
+// postpones reports whether v may have a message that waits for its body or its mark.
+func (m *Machine) postpones(v *view) bool { return m.reloading || v.awaitsMarks }
 
 // loading reports whether a read is in progress that may return messages for v.
 func (m *Machine) loading(v *view) bool {

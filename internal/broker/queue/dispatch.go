@@ -3,7 +3,9 @@ package queue
 // Dispatch delivers ready messages in order to the consumers that have credit, and requests more
 // messages if the window is running low. now is in milliseconds since 1970.
 func (m *Machine) Dispatch(now int64) {
+	defer m.renewMarks(now)
 	m.releaseDue(now)
+	m.endTrials(now)
 	if m.overLimit {
 		m.evict()
 	}
@@ -154,8 +156,8 @@ func (m *Machine) deactivate(v *view) {
 			break
 		}
 	}
-	awaitsReload := m.reloading || v.blocked
-	v.wantsMore = !awaitsReload && (!m.stalled || m.parkedBeyondReach(v))
+	waits := m.postpones(v) || v.blocked
+	v.wantsMore = !waits && (!m.stalled || m.parkedBeyondReach(v))
 	if v.match != nil {
 		m.awaitScans(v)
 	}
@@ -165,6 +167,7 @@ func (m *Machine) deactivate(v *view) {
 // the only active view, serve continues with the next consumers in turn. It returns false if there
 // is no message.
 func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
+	v.awaitsMarks = false
 	if g := c.parked.first(); g != nil && g.parked[0].Place.Less(v.cursor) && m.catchUpWith(c, g, now) {
 		return true
 	}
@@ -215,7 +218,10 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 			m.setCursor(v, stuck.or(i))
 			return m.catchUpWith(to, g, now)
 		}
-		if !m.deliver(e, to) || !alone {
+		if m.awaitsMark(v, e) {
+			break
+		}
+		if !m.deliver(e, to, now) || !alone {
 			m.setCursor(v, stuck.or(i))
 			return true
 		}
@@ -232,12 +238,15 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 
 // deliver delivers e to c. It returns false if another machine has taken the last credit of c's
 // pool.
-func (m *Machine) deliver(e *Entry, c *Consumer) bool {
+func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 	ok, owed := m.take(c)
 	if !ok {
 		return false
 	}
-	e.holdsCredit, e.tried = owed, false
+	e.holdsCredit, e.tried, e.marked = owed, false, true
+	if e.suspect {
+		m.beginTrial(e, c, now)
+	}
 	m.shrunk = false
 	if c.Room != nil {
 		c.Room.Fill(int64(e.Size))

@@ -82,6 +82,7 @@ const (
 	Unreadable               // the offloaded Entry could not be read back and has been dropped
 	Disowned                 // the Resumable Consumer has lost the group Entry.Group, other than by its closing message
 	Started                  // the queue of the Resumable Consumer no longer waits for ConsumersBeforeDispatch or TimeBeforeDispatch
+	Mark                     // log Machine.Marks(N) after the earlier marks, then call MarksLogged or MarksFailed
 )
 
 // A Cause is the reason why a message is dead-lettered.

@@ -5,7 +5,7 @@
 //	arrivals, consumers, credit, acks, returns, loaded pages, time
 //	     │
 //	     ▼
-//	  Machine ── Effects: Deliver, Load, Spill, DeadLetter, Count, Discard
+//	  Machine ── Effects: Deliver, Load, Spill, DeadLetter, Count, Discard, Mark
 //
 // The machine keeps a window of the queue in memory, ordered by Place. Messages outside the window
 // are in the store if they are persistent ("stored"), or in the spill if they are non-persistent
@@ -126,12 +126,15 @@ type Entry struct {
 
 	offloaded bool // volatile, and has a copy in the source Offloaded
 	blocking  bool // unreadable when a view reached it, and not reloaded since; see view.blockAt
+	marked    bool // an application may have received it from this machine, so every renewal of the marks covers it
 
 	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
 	Attempts uint32 // delayed redeliveries by the queue, excluding retries by clients
 	GroupSeq int32  // JMSXGroupSeq; -1 ends the group
 	deferred bool   // not Delayed now, but must not be delivered before e.when
 	diverted bool   // Held: dead-lettered with the cause AfterPurge
+	suspect  bool   // may have killed a consumer; see Loss
+	losses   uint8  // see Losses
 	Size     int    // bytes in memory while Value is set
 	Missing  int    // size of the missing body in bytes, if Bare
 	Stored   int    // bytes in the store, which stay known without Value; for the caller's use
@@ -144,9 +147,10 @@ type Entry struct {
 	Note  string // the consumer's reason for rejecting the message; for the caller's use
 
 	consumer  *Consumer
-	view      *view // for an island, the view that selected it
-	when      int64 // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left
-	heapIndex int   // 1-based position in the delay heap, or 0
+	view      *view  // for an island, the view that selected it
+	when      int64  // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left
+	retries   uint32 // the part of Count to which clients apply their own limits
+	heapIndex int32  // 1-based position in the delay heap, or 0
 }
 
 // State returns the state of the entry.

@@ -412,8 +412,10 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 	case e.Value == nil:
 		c.view.blockAt(e)
 		return false
+	case m.awaitsMark(c.view, e):
+		return false
 	default:
-		m.deliver(e, c)
+		m.deliver(e, c, now)
 	}
 	g.prune()
 	return true

@@ -66,7 +66,7 @@ func checkScans(t testing.TB, m *Machine, islands map[*view]int) {
 func checkDelays(t testing.TB, m *Machine) {
 	h := m.delays.heap
 	for i, e := range h {
-		if e.state != Delayed || e.heapIndex != i+1 || h.Less(i, max(0, (i-1)/2)) {
+		if e.state != Delayed || int(e.heapIndex) != i+1 || h.Less(i, max(0, (i-1)/2)) {
 			t.Fatalf("%v (%v, due at %d) is at heap index %d and records index %d", e.Place, e.state, e.when, i, e.heapIndex-1)
 		}
 	}

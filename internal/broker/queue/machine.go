@@ -17,6 +17,8 @@ type Machine struct {
 	groups    groups
 	delays    delays
 	gate      gate
+	marks     marker
+	onTrial   []*Consumer // the consumers whose trial is running; see Loss
 	sweeps    [2]sweep
 	tail      uint64    // last Seq that arrived; a loaded page may contain later messages
 	sub       uint64    // last Sub assigned to a volatile message
@@ -304,9 +306,8 @@ func (m *Machine) resume() {
 }
 
 // evict drops Ready stored entries from the end of the window until the window is within its
-// limits. A returned or parked entry stays in the window and loses only its Value. The store
-// does not record that a message was delivered [M9], so reading the entry again would lose its
-// redelivered flag.
+// limits. A returned or parked entry stays in the window and loses only its Value. A read
+// restores only the redelivered flags of earlier terms [M9].
 func (m *Machine) evict() {
 	m.overLimit = false
 	for i := len(m.window.list) - 1; i >= m.window.head; i-- {
@@ -363,6 +364,7 @@ func (m *Machine) Ack(e *Entry, c *Consumer) {
 	}
 	m.set(e, Held)
 	e.creditReturned = m.returnCredit(e)
+	m.marks.acknowledged = m.marks.acknowledged || !e.Volatile
 }
 
 // Settle records that e has left the queue permanently.

@@ -642,10 +642,7 @@ func (w *model) returned(h delivery, reason Reason) {
 	if h.tried {
 		reason = max(reason, Tried)
 	}
-	switch {
-	case reason == Lost && h.n.volatile:
-		h.n.failed = max(h.n.failed, 1)
-	case reason == Failed:
+	if reason == Failed {
 		if int(h.e.Attempts) < w.m.limits.MaxRedeliveries {
 			h.n.due = w.now + w.m.limits.Delay(h.e.Attempts+1)
 		}

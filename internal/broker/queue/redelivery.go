@@ -8,13 +8,12 @@ type Reason uint8
 const (
 	Unread Reason = iota // the application never saw the message; flag and count are unchanged
 	Seen                 // the application may have seen the message; sets the flag
-	Lost                 // the connection or the commit was lost; sets the flag and raises the count to at least 1
 	Tried                // processing failed, and the client applies its own redelivery policy; sets the flag and increments the count
 	Failed               // like Tried, but the queue's policy applies: the message may be delayed or dead-lettered
 )
 
 // String returns the reason in lower case.
-func (r Reason) String() string { return [...]string{"unread", "seen", "lost", "tried", "failed"}[r] }
+func (r Reason) String() string { return [...]string{"unread", "seen", "tried", "failed"}[r] }
 
 // reason returns the Reason for callers that only distinguish failed deliveries from others.
 func reason(failed bool) Reason {
@@ -25,9 +24,8 @@ func reason(failed bool) Reason {
 }
 
 // GiveBack returns e to its position in the queue because c released it, rolled back its
-// acknowledgement or disconnected. Only the reason Failed causes a redelivery delay or, above
-// MaxRedeliveries, dead-lettering. In particular, Lost causes neither, because a lost connection
-// does not show that its messages failed. GiveBack does nothing if c does not hold e.
+// acknowledgement or disconnected. Only the reason Failed and a poison message (see Loss) cause
+// a redelivery delay or, above MaxRedeliveries, dead-lettering. GiveBack does nothing if c does not hold e.
 func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	if !e.heldBy(c) {
 		return
@@ -43,38 +41,61 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	if e.tried && reason < Tried {
 		reason = Tried
 	}
-	if reason != Unread {
+	if reason == Unread {
+		e.marked = e.marked && e.Redelivered
+	} else {
 		e.Redelivered, e.Inherited = true, false
 	}
-	if reason == Lost && e.Count == 0 {
-		e.Count = 1
-		if !e.Volatile {
-			m.emit(Effect{Action: Count, Entry: e})
-		}
-	}
-	if reason == Tried || reason == Failed {
+	poison := reason != Unread && m.countLoss(e, c)
+	switch {
+	case poison && m.limits.MaxRedeliveries >= 0:
 		e.Count++
-		if reason == Failed && m.limits.RedeliveryDelay > 0 {
-			// The queue counts its own redelivery attempts. As in ActiveMQ, the delivery count is
-			// reset to that number, which discards the client's local retries.
-			e.Attempts++
-			e.Count = e.Attempts
-		}
-		if reason == Failed && m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
-			m.deadLetter(e, Exhausted)
-			return
-		}
-		if !e.Volatile {
-			m.emit(Effect{Action: Count, Entry: e})
-		}
-		if d := m.limits.delay(e); d > 0 && reason == Failed {
-			m.startDelay(e, d)
-			m.groupReturned(e)
-			return
-		}
+		m.deadLetter(e, Exhausted)
+		return
+	case poison, reason == Failed:
+		m.fail(e)
+		return
+	case reason == Tried:
+		m.countRetry(e)
 	}
 	m.groupReturned(e)
 	m.set(e, Ready)
+}
+
+// fail applies the queue's redelivery policy to a returned message.
+func (m *Machine) fail(e *Entry) {
+	e.Count++
+	if m.limits.RedeliveryDelay > 0 {
+		// The queue counts its own redelivery attempts. As in ActiveMQ, the delivery count is
+		// reset to that number, which discards the client's local retries.
+		e.Attempts++
+		e.Count, e.retries = e.Attempts, 0
+	}
+	if m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
+		m.deadLetter(e, Exhausted)
+		return
+	}
+	m.recordCount(e)
+	if d := m.limits.delay(e); d > 0 {
+		m.startDelay(e, d)
+		m.groupReturned(e)
+		return
+	}
+	m.groupReturned(e)
+	m.set(e, Ready)
+}
+
+// countRetry counts a failure to which the client applies its own limit.
+func (m *Machine) countRetry(e *Entry) {
+	e.Count++
+	e.retries++
+	m.recordCount(e)
+}
+
+func (m *Machine) recordCount(e *Entry) {
+	if !e.Volatile {
+		m.emit(Effect{Action: Count, Entry: e})
+	}
 }
 
 // dropPurged completes the purge of a message that was delivered or held at that time.
@@ -116,10 +137,7 @@ func (m *Machine) Retry(e *Entry, c *Consumer) {
 		return
 	}
 	e.Redelivered, e.Inherited, e.tried = true, false, false
-	e.Count++
-	if !e.Volatile {
-		m.emit(Effect{Action: Count, Entry: e})
-	}
+	m.countRetry(e)
 }
 
 // Reject dead-letters e immediately. e must be delivered to c or acknowledged by c.

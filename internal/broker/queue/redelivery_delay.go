@@ -12,7 +12,7 @@ type delays struct {
 // could hold up the other entries. An entry in fresh needs no removal, because releaseDue skips it.
 func (d *delays) drop(e *Entry) {
 	if e.heapIndex > 0 {
-		heap.Remove(&d.heap, e.heapIndex-1)
+		heap.Remove(&d.heap, int(e.heapIndex-1))
 	}
 }
 
@@ -27,12 +27,12 @@ func (h dueHeap) Less(i, j int) bool {
 }
 func (h dueHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex, h[j].heapIndex = i+1, j+1
+	h[i].heapIndex, h[j].heapIndex = int32(i+1), int32(j+1)
 }
 func (h *dueHeap) Push(x any) {
 	e := x.(*Entry)
 	*h = append(*h, e)
-	e.heapIndex = len(*h)
+	e.heapIndex = int32(len(*h))
 }
 func (h *dueHeap) Pop() any {
 	old := *h
@@ -118,16 +118,32 @@ func (m *Machine) SetBack(ms int64) {
 	if m.gate.since != 0 {
 		m.gate.since -= ms
 	}
+	for _, c := range m.onTrial {
+		c.until -= ms
+	}
+	m.marks.reviewAt, m.marks.retryAt = max(m.marks.reviewAt-ms, 0), max(m.marks.retryAt-ms, 0)
 }
 
 // Due returns the time at which Dispatch must be called even if no event occurs, in milliseconds
 // since 1970. It returns 0 if there is no such time.
 func (m *Machine) Due() int64 {
-	due := m.gate.due(m)
+	due := Earliest(m.gate.due(m), m.marks.wakeAt())
 	if len(m.delays.heap) > 0 {
-		if d := m.delays.heap[0].when; due == 0 || d < due {
-			due = d
-		}
+		due = Earliest(due, m.delays.heap[0].when)
+	}
+	for _, c := range m.onTrial {
+		due = Earliest(due, c.until)
 	}
 	return due
+}
+
+// Earliest returns the smallest non-zero time, or 0 if there is none.
+func Earliest(times ...int64) int64 {
+	first := int64(0)
+	for _, t := range times {
+		if t != 0 && (first == 0 || t < first) {
+			first = t
+		}
+	}
+	return first
 }

@@ -70,7 +70,7 @@ func (a args) has(key string) bool { _, ok := a[key]; return ok }
 
 // reason returns the Reason named in the arguments, or Seen.
 func (a args) reason() Reason {
-	for _, r := range []Reason{Unread, Lost, Tried, Failed} {
+	for _, r := range []Reason{Unread, Tried, Failed} {
 		if a.has(r.String()) {
 			return r
 		}
@@ -114,6 +114,16 @@ func (s *scenario) run(t *testing.T, out *strings.Builder, line string) {
 		s.pools[first] = NewPool(a.num("n", 0), nil, func(c *Consumer) { fmt.Fprintf(out, "pool %s lends %v a credit\n", first, c.Value) })
 	case "consumer":
 		s.consumer(first, a)
+	case "lose": // the consumer, and its oldest delivery
+		c := s.consumers[first]
+		s.m.Lose(c, Loss{Oldest: s.entries[words[2]], Alone: a.has("alone"), Counts: !a.has("bystander")})
+		s.m.Leave(c, Seen)
+	case "logged":
+		s.m.MarksLogged(a.num("n", s.m.marks.renewals))
+	case "unlogged":
+		s.m.MarksFailed(s.now + 500)
+	case "seal":
+		s.m.SealMarks()
 	case "gone":
 		s.m.Leave(s.consumers[first], a.reason())
 	case "grant":
@@ -164,6 +174,9 @@ func (s *scenario) start(a args) {
 	s.limits = Limits{Messages: 8, Bytes: 1000, Pending: 1000, MaxRedeliveries: 6, MaxWaiting: -1, ExpirePage: 3}
 	s.setLimits(a)
 	s.m = New(s.limits, uint64(a.num("tail", 0)), a.has("stored"))
+	if a.has("marks") {
+		s.m.RequireMarks()
+	}
 	s.consumers, s.entries, s.now = map[string]*Consumer{}, map[string]*Entry{}, 0
 	s.queries, s.pools = nil, map[string]*Pool{}
 }
@@ -340,6 +353,8 @@ func (s *scenario) effect(out *strings.Builder, f Effect) {
 		fmt.Fprintf(out, "dead %v: %v\n", f.Entry.Place, f.Cause)
 	case Count:
 		fmt.Fprintf(out, "count %v: %d\n", f.Entry.Place, f.Entry.Count)
+	case Mark:
+		fmt.Fprintf(out, "marks %d: %v\n", f.N, s.m.Marks(f.N))
 	case Purged:
 		fmt.Fprintf(out, "purged %v\n", f.Entry.Place)
 	case Discard:

@@ -46,7 +46,8 @@ func (m *Machine) Idle() bool {
 	}
 	empty := len(m.window.live()) == 0 && m.source[Spilled].complete
 	working := len(m.reads.open) > 0 || m.reloading || m.trimming()
-	return empty && !working && !m.expiring()
+	pending := m.expiring() || !m.marks.settled()
+	return empty && !working && !pending
 }
 
 // expiring reports whether a message outside the window may expire.

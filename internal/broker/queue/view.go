@@ -35,6 +35,9 @@ type view struct {
 	stopped  bool      // the view has reached a stored message that could not be read; see ResumeScans
 	blocked  bool      // the view has reached an unreadable entry in the window, so further reads cannot help it
 
+	awaitsMarks bool     // the next message has no mark in the log yet
+	progress    []uint64 // for each lane, the Seq of the last message that needed a mark, or 0
+
 	members []*Consumer // in order of arrival
 	turn    int         // index at which the round-robin search starts
 	free    int         // number of members that have credit of their own

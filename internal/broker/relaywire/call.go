@@ -139,6 +139,7 @@ type None struct{}
 // A ConnEnd is the argument of the calls Leave and Close.
 type ConnEnd struct {
 	Dropped bool `cbor:",omitempty"` // see broker.Client.Dropped
+	Lost    bool `cbor:",omitempty"` // the client has not signed off
 }
 
 // Subscribed is the result of the call Subscribe.

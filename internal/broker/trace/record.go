@@ -23,6 +23,7 @@ type Record struct {
 	Actor   *Label           // nil for the broker itself
 	Reason  ledger.Reason
 	Cause   string
+	Earlier bool // a previous master has enqueued the message
 }
 
 // Add appends a record to the history. It keeps neither r nor its message.
@@ -32,7 +33,7 @@ func (t *Term) Add(r *Record) {
 	var hasContext bool
 	if r.Message != nil {
 		rec.id = Hash(r.Message.JMSMessageID())
-		if r.Step.recordsContext() {
+		if r.recordsContext() {
 			tc, hasContext = contextOf(r.Message)
 		}
 	}
@@ -66,9 +67,10 @@ const (
 	StepAllVolatileLeft // applies to every non-persistent message that was in the destination
 )
 
-// recordsContext reports whether an event can be the first one of a message in the history. A
-// message that a previous master received begins with a redelivery.
-func (k Step) recordsContext() bool { return k != StepDelivered && k != StepLeft }
+// recordsContext reports whether an event can be the first one of a message in the history.
+func (r *Record) recordsContext() bool {
+	return r.Earlier || r.Step != StepDelivered && r.Step != StepLeft
+}
 
 // A Label names a destination, a client or a cause. It keeps no mailbox or connection alive.
 type Label struct {

@@ -87,6 +87,7 @@ func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
 	}
 	q.checkBlockedProducers()
 	if q.d.Pending > 0 {
+		q.checkPoison(page.Messages)
 		q.checkDispatch()
 		if err := q.checkPreparedTransactions(); err != nil {
 			return nil, err
@@ -117,6 +118,26 @@ func (q *diagnosis) checkBlockedProducers() {
 	if evidence != nil {
 		q.addReason("blockedProducers", "consume or remove messages, or raise the limit", evidence, "%d producers are blocked by flow control: %s", len(evidence), cause)
 	}
+}
+
+// checkPoison reports a message whose consumers have repeatedly lost their connections. A change of master
+// keeps only the number of failures, so a message that has failed repeatedly without a delay counts too.
+func (q *diagnosis) checkPoison(sample []master.Seen) {
+	i := slices.IndexFunc(sample, func(s master.Seen) bool { return s.Count > 0 && s.Losses > 1 })
+	how := "its consumers keep losing their connections"
+	if i < 0 {
+		i = slices.IndexFunc(sample, func(s master.Seen) bool { return s.Count > 1 && s.Due.IsZero() })
+		how = "it keeps returning to the queue"
+	}
+	if i < 0 || q.d.DeadLetters {
+		return
+	}
+	remedy := "check the logs of the consumers, and move or remove the message"
+	if limit := q.d.Policy.MaxRedeliveries; limit >= 0 {
+		remedy += fmt.Sprintf(", or wait until it exceeds the limit of %d redeliveries", limit)
+	}
+	id := sample[i].Message.JMSMessageID()
+	q.addReason("poison", remedy, []string{"message " + id}, "message %s has had %d failed deliveries, and %s", id, sample[i].Count, how)
 }
 
 // checkDispatch reports conditions that stop all deliveries: a pause, or too few consumers.

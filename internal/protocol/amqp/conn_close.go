@@ -188,6 +188,7 @@ func (c *connection) handleClose() {
 		return
 	}
 	c.mu.closeReceived = true
+	c.bc.SignOff()
 	c.Owed++ // for the reply to the Close
 	var links []link
 	for _, s := range c.mu.sessions {

@@ -175,6 +175,7 @@ func (c *connection) applyDisconnect(p *wire.Disconnect) {
 	if c.disconnected = true; c.violated.Load() { // the connection has ended at an earlier packet
 		return
 	}
+	c.bc.SignOff()
 	if p.Code == wire.Success {
 		c.bc.RevokeWill()
 	}

@@ -21,6 +21,7 @@ type consumer struct {
 	closed     atomic.Bool  // no more deliveries are written
 	browseDone atomic.Bool  // the browser has received all messages
 	progress   atomic.Int32 // see redelivered.go
+	lazy       atomic.Bool  // see acknowledgesLazily
 	queuedAcks atomic.Int32 // acknowledgements that wait behind a blocked command
 
 	// calls is held during Settle and Close, because the broker allows only one such call at a

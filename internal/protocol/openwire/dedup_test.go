@@ -97,7 +97,7 @@ func TestDedupAfterLongDisconnect(t *testing.T) {
 			enqueueFromOthers(t, node, remembered, messages, func(n int64) *wire.MessageID { return id(100, n) })
 			p := send(4, 8, true)
 			p.consume("q", 1, 100)
-			p.receive("1+1", "2+1", "3+1", "4+1", "5+1", "6", "7", "8")
+			p.receive("1", "2", "3", "4", "5", "6", "7", "8")
 		})
 	}
 }

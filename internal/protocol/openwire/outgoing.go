@@ -101,12 +101,13 @@ func (o *outgoing) releaseProperties() {
 //
 // A Java client rejects a message whose redelivery count exceeds the client's redelivery policy,
 // unless redeliveryDelay shows that the broker's policy caused the redelivery. The property is also
-// added to messages that are flagged as redelivered only because of a failover. Otherwise a client
-// with maximumRedeliveries=0 would reject the whole queue.
+// added to messages that are flagged as redelivered although no delivery has failed. Otherwise a transacted
+// client with maximumRedeliveries=0 would reject all that a failover or a lost connection has flagged.
 func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 	delay := d.RedeliveryDelay
 	_, marked := m.Property("redeliveryDelay") // the broker does not always set it
-	markDelayed := !marked && (delay > 0 || d.Inherited && !o.quorateClient)
+	blameless := d.Redelivered && d.Count == 0 && !o.quorateClient
+	markDelayed := !marked && (delay > 0 || blameless)
 	if len(m.Properties) == 0 && !markDelayed {
 		return
 	}

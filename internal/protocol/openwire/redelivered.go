@@ -28,6 +28,9 @@ import (
 //     application may have failed to process it. Individual acknowledgements do not count as
 //     progress, because they say nothing about other messages.
 //
+// A consumer that acknowledges in batches gets the message again under an alias instead of a dead
+// letter. It has processed most such messages, and JMS lets it receive duplicates [JMS 1.1 §4.4.11].
+//
 // If neither happens, the message is redelivered with the redelivered flag after the connection
 // closes. The message is also dead-lettered, as in ActiveMQ, in these cases:
 //
@@ -85,6 +88,7 @@ type rejectedDuplicate struct {
 	consumer    *consumer
 	delivery    uint64
 	destination message.Destination
+	key         messageKey
 }
 
 // A progress describes how a consumer has acknowledged messages that were delivered on this
@@ -120,7 +124,7 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 		return broker.Outcome{Result: broker.Kept}
 	}
 	key, h := k.copyOf(a, a.LastMessageID), &c.seenMessages
-	r := rejectedDuplicate{consumer: k, delivery: delivery, destination: k.destinationOf(a)}
+	r := rejectedDuplicate{consumer: k, delivery: delivery, destination: k.destinationOf(a), key: key.messageKey}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if _, ok := h.acked[key]; ok {
@@ -162,6 +166,7 @@ func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outc
 			outcome = giveUp(", and closed a consumer that may not have finished processing it")
 		}
 	}
+	lazy := false
 	for _, k := range all {
 		if k != r.consumer && !k.sharesQueue(r.destination) {
 			continue
@@ -172,6 +177,11 @@ func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outc
 		case progressTransacted:
 			outcome = giveUp(", and the transaction of the first delivery may have been rolled back")
 		}
+		lazy = lazy || k.lazy.Load()
+	}
+	if c := r.consumer.c; lazy && c.agreed.Version >= textViewVersion {
+		c.aliases.add(r.key)
+		return broker.Outcome{Result: broker.Returned}, true
 	}
 	return outcome, true
 }
@@ -209,6 +219,9 @@ func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bo
 	if onThisConnection && a.AckType != wire.AckIndividual && !k.pooled() && k.progress.Load() != next {
 		k.progress.Store(next)
 	}
+	if c.reconnected && !transacted && k.acknowledgesLazily(a) {
+		k.lazy.Store(true)
+	}
 	if !onThisConnection && !transacted {
 		c.ackOldCopy(k, a, a.LastMessageID)
 	}
@@ -216,6 +229,11 @@ func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bo
 		c.ackOldCopy(k, a, a.FirstMessageID)
 	}
 	c.settleDuplicates()
+}
+
+// acknowledgesLazily reports whether a comes from a consumer with optimizeAcknowledge, or may come from a DUPS_OK subscriber.
+func (k *consumer) acknowledgesLazily(a *wire.MessageAck) bool {
+	return k.batches.optimized || a.MessageCount > 1 && (k.from.Kind.IsTopic() || k.batches.unknownMode)
 }
 
 // pooled reports whether an application server distributes the consumer's messages to several

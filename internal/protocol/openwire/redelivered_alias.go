@@ -16,7 +16,8 @@ import (
 // Aliases are for consumers that acknowledge individually in transactions. Such a consumer never
 // shows that it has finished with earlier messages, so a rejected message would otherwise stay
 // assigned to it forever. The second delivery is safe, because only one commit can consume the
-// message. The messages of overlapping XA branches get aliases too; see overlaps.
+// message. The messages of overlapping XA branches get aliases too; see overlaps. So do those of
+// consumers that acknowledge lazily; see seenMessages.
 type aliases struct {
 	count atomic.Int32 // len(keys)
 

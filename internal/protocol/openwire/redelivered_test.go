@@ -26,12 +26,14 @@ func deliveredTwice(t *testing.T) (address string, p *peer, old, now []*wire.Mes
 	return address, p, old, now
 }
 
-// sendAndReconnect sends messages to "q", causes a failover and logs the client in again.
+// sendAndReconnect sends messages to "q" and receives them, causes a failover and logs the client in again.
 func sendAndReconnect(t *testing.T, texts ...string) (address string, p *peer) {
 	t.Helper()
 	n, address := serve(t, master.Config{}, Options{})
 	p = login(t, address, "c", failover(false))
 	p.send("q", texts...)
+	p.consume("q", 1, 100)
+	p.receive(texts...)
 	n.Failover()
 	sent := p.sent
 	p = login(t, address, "c", failover(true))

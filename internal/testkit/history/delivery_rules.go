@@ -100,5 +100,5 @@ func (h *History) mayBeDeadLettered(a *attempt, cause string) bool {
 		}
 		return deliveries >= h.rules.Attempts && slices.ContainsFunc(a.copies, func(c *copyState) bool { return c.failed > 0 })
 	}
-	return false // no test client reaches the redelivery limit, and a lost connection does not count as an attempt
+	return false // no test client reaches the redelivery limit, or loses its connection that often with one message
 }

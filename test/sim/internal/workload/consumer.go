@@ -19,10 +19,14 @@ type consumer struct {
 	rejects bool      // it rejects some messages
 	forward *producer // if not nil, each transaction also sends a message
 	xa      bool
+	stalls  bool // it holds one message until the faults have ended
+	exact   bool // it has received every message that its queue has delivered, apart from the first
 
 	subscribed   bool   // a subscription was confirmed
 	subscription string // id of the current one
 	cumulative   bool
+	final        bool                 // it has subscribed after the faults
+	seen         map[history.Key]bool // only if exact
 	held         []delivery
 	received     []*history.Delivery // all deliveries of the subscription
 }
@@ -43,7 +47,9 @@ func (c *consumer) run() {
 		if c.connect() {
 			c.subscribe()
 		}
-		if len(c.held) > 0 {
+		if c.stalls && !closed(c.finishing) {
+			c.stall()
+		} else if len(c.held) > 0 {
 			c.think()
 			c.step()
 		} else {
@@ -52,6 +58,16 @@ func (c *consumer) run() {
 	}
 	c.awaitAnswers(0)
 	c.disconnect()
+}
+
+// stall is like idle, but also returns when the faults have ended.
+func (c *consumer) stall() {
+	if c.conn != nil {
+		select {
+		case <-c.changed:
+		case <-c.finishing:
+		}
+	}
 }
 
 // idle waits for a frame, the end of the connection or the end of the round.
@@ -73,7 +89,11 @@ func (c *consumer) subscribe() {
 	}
 	prefetch := oneOf(c.Workload, 1, 3, 10, 50)
 	if closed(c.finishing) {
-		prefetch = 50
+		// The previous subscription may have lost the deliveries that followed its acknowledgements.
+		c.exact = c.exact && !c.final && !(c.stalls && len(c.seen) > 1)
+		prefetch, c.final = 50, true
+	} else if c.stalls {
+		prefetch = 1
 	}
 	headers := []string{"id", c.subscription, "destination", c.source, "ack", mode, "activemq.prefetchSize", strconv.Itoa(prefetch)}
 	if c.call("SUBSCRIBE", nil, append(headers, c.headers...)...) == nil {
@@ -93,9 +113,24 @@ func (c *consumer) delivered(f *wire.Frame) {
 	}
 	d := delivery{c.history.Received(history.Delivery{Key: key, Target: c.box, Queue: c.source, Redelivered: again}), f.Headers["ack"]}
 	c.logf("receives %v as %s, redelivered %v", key, d.id, again)
+	if c.exact {
+		c.checkFlag(key, again)
+	}
 	if f.Headers["subscription"] == c.subscription {
 		c.held, c.received = append(c.held, d), append(c.received, d.Delivery)
 	}
+}
+
+// checkFlag reports a redelivered flag on a message that was never delivered.
+func (c *consumer) checkFlag(key history.Key, flagged bool) {
+	if c.seen == nil {
+		c.seen = map[history.Key]bool{}
+	}
+	excused := c.recovered || c.stalls && len(c.seen) == 0 // a disconnect may have lost the first delivery
+	if flagged && !c.seen[key] && !excused {
+		c.Fail("%v has the redelivered flag at its first delivery from %s", key, c.source)
+	}
+	c.seen[key] = true
 }
 
 func (c *consumer) step() {

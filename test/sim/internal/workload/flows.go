@@ -36,6 +36,7 @@ var flows = []struct {
 	{"async", (*flow).async},
 	{"moved", (*flow).moved},
 	{"purged", (*flow).purged},
+	{"untouched", (*flow).untouched},
 }
 
 const queueLimit = 8 // of the flow limited
@@ -112,6 +113,17 @@ func (f *flow) backlog() {
 	q.padding = 6 << 10
 	f.producer(q)
 	f.consumer(q).late = true
+}
+
+// untouched checks that a change of master flags no message of a queue without a consumer. In planned operations, the
+// queue may also have a consumer that holds only the first message.
+func (f *flow) untouched() {
+	q := f.queue("", history.Target{Ordered: true})
+	f.producer(q).volatile = false
+	c := f.consumer(q)
+	c.protocol, c.exact = stomp, true
+	c.stalls = !f.Crashes && !f.chance(4)
+	c.late = !c.stalls
 }
 
 func (f *flow) shared() {

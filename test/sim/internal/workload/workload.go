@@ -59,11 +59,13 @@ type Workload struct {
 	hurry     chan struct{} // closed and replaced by Hurry
 	busyUntil time.Time
 	forwarded *history.Target // the queue that a bridge forwards to the remote broker; may be nil
+	recovered bool            // see ClusterRecovered
 }
 
 // ClusterRecovered lets the bridge repeat its messages of this round, because a recovered cluster cannot rule out
-// that it has lost their return.
+// that it has lost their return. Such a cluster also flags all its messages as redelivered.
 func (w *Workload) ClusterRecovered() {
+	w.recovered = true
 	if w.forwarded != nil {
 		w.forwarded.Repeats = true
 	}
