@@ -131,6 +131,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.wg.Go(ms.detached.run)
 	ms.wg.Go(ms.collector.run)
 	ms.wg.Go(ms.durables.sharedCleanupLoop)
+	ms.wg.Go(ms.conns.recheckLDAPLoop)
 	ms.wg.Go(ms.upgrade.raiseLater)
 	ms.wg.Go(ms.upgrade.finishJobRestore)
 	ms.wg.Go(ms.bin.expiryLoop)
