@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -99,6 +100,26 @@ func TestSiteWithUnknownKey(t *testing.T) {
 	t.Setenv("QUORATE_FOLLOW_KEYS", key[1])
 	second.start(ctx, "--follow", "http://"+moved.console)
 	second.waitCaughtUp(ctx, moved)
+}
+
+// The primary site pins the key of its standby node, and must recognize that node after the promotion.
+func TestFormerPrimaryKnowsPromotedNode(t *testing.T) {
+	ctx := timeout(t, 5*time.Minute)
+	first, second := newSites(t)
+	first.start(ctx)
+	second.start(ctx, "--follow", "http://"+first.console)
+	second.waitCaughtUp(ctx, first)
+	first.command(ctx, "stop")
+	first.start(ctx, "--follow", "http://"+second.console) // asks the other site before its election
+	if _, err := os.Stat(filepath.Join(first.dir, "store", sitelink.PinsFile)); err != nil {
+		t.Fatalf("the key of the standby node is not pinned: %v", err)
+	}
+	second.command(ctx, "site", "promote", "--force")
+	for out := ""; !strings.Contains(out, "replaced this node's cluster"); out, _ = quorate(ctx, "status", "--data", first.dir) {
+		if ctx.Err() != nil {
+			t.Fatalf("the former primary is not fenced: %s", out)
+		}
+	}
 }
 
 // A promotion ends the repairs from the primary site, so it must find damage that no reader has met yet.

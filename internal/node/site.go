@@ -21,11 +21,14 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/backup"
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
+	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -37,6 +40,7 @@ type standbySite struct {
 	*Node
 	follower *standby.Follower
 	leaders  []standby.Leader
+	key      *nodekey.Key  // stays the node's key after a promotion, so the former primary site can pin it now
 	promoted chan struct{} // closed when the site is promoted
 	once     sync.Once
 }
@@ -63,7 +67,7 @@ const memberNote = "This node has its own store, so it does not replicate from t
 func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error) error {
 	f := &standbySite{Node: n, promoted: make(chan struct{}), leaders: n.leaders()}
 	if err == nil {
-		f.follower, err = standby.Open(f.config())
+		err = f.open()
 	}
 	if err != nil && isTransient(err) {
 		return n.awaitDisk(ctx, endpoint, err)
@@ -87,7 +91,9 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 			n.log.Warn("The management socket is closed", "error", err)
 		}
 	})
-	wg.Go(func() { _ = n.serveConsole(ctx, n.model, nil) })
+	wg.Go(func() {
+		_ = n.serveConsole(ctx, n.model, &sitelink.Server{Key: f.key, Members: func() []nodekey.Public { return nil }})
+	})
 	wg.Go(func() { _ = n.runScrubber(ctx, f) })
 	wg.Go(func() { _ = n.watchAccess(ctx) })
 	for _, c := range n.certificates() {
@@ -97,6 +103,16 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	cancel()
 	wg.Wait()
 	return err
+}
+
+func (f *standbySite) open() (err error) {
+	if f.follower, err = standby.Open(f.config()); err != nil {
+		return err
+	}
+	if f.key, err = replica.OpenKey(f.env.FS, f.cfg.Store.Dir, f.log); err != nil {
+		return errors.Join(err, f.follower.Close())
+	}
+	return nil
 }
 
 // run replicates until it is stopped, and promotes the site on request.
@@ -292,6 +308,7 @@ func (f *standbySite) Status() console.Status {
 		Store: console.Store{Directory: s.Dir, IndexBytes: st.Disk, RetainedLogBytes: st.Retained, Queues: st.Queues, Messages: int64(st.Messages)},
 		Site:  &console.Site{Leader: st.Leader, Last: uint64(st.Last), Behind: entries, BehindMillis: late.Milliseconds(), Fetching: st.Fetching, Problem: st.Problem},
 	}
+	out.Key = f.key.Public().String()
 	out.Integrity, out.Damage.Problem = f.checks.get(), st.Damage
 	out.Site.Unknown, out.Site.Undated = !out.Ready, !st.Dated()
 	copied, _ := os.ReadFile(f.copiedFile(disk.SeparatorsFile)) // most sites have none

@@ -3,6 +3,9 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/disk"
@@ -14,6 +17,14 @@ import (
 // approval. The store has a copy, because it may be all that outlives a container or moves to
 // another machine. Snapshots and backups have neither.
 const KeyDir = ".key"
+
+// OpenKey loads or creates the key of a node that has no replica yet, such as a standby node. The caller
+// has locked the store directory dir.
+func OpenKey(fs vfs.FS, dir string, log *slog.Logger) (*nodekey.Key, error) {
+	n := &Node{cfg: Config{Dir: dir}, fs: fs, log: log}
+	err := n.openKey()
+	return n.key, err
+}
 
 // openKey loads or creates this node's key, and writes the copies that are missing or damaged.
 func (n *Node) openKey() error {
