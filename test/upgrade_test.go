@@ -2,8 +2,10 @@ package test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -51,6 +53,8 @@ func TestUpgrade(t *testing.T) {
 				setup.AllClients = clients == "all"
 				// Each client mode and each election mode starts once from either format level.
 				lowLevel := setup.AllClients == (setup.Zk == "")
+				// The four runs have a token twice, certificates once, and neither once.
+				setup.Secure = !setup.AllClients && setup.Zk == ""
 				upgradeAndReturn(t, released, setup, lowLevel)
 			})
 		})
@@ -99,6 +103,14 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 		t.Errorf("the cluster ends at format level %d, want %d", level, store.FormatLevel)
 	}
 	for _, n := range c.Nodes {
+		eventually(ctx, t, n.Name+" has pinned keys and encrypted links", func() error {
+			st, err := n.Status(ctx)
+			open := func(m console.Member) bool { return m.Key == "" || m.Seat != st.Node && !m.Encrypted }
+			if err == nil && slices.ContainsFunc(st.Members, open) {
+				err = fmt.Errorf("the members are %+v", st.Members)
+			}
+			return err
+		})
 		if line := n.Log.Find(0, "| ERROR |"); line != "" {
 			t.Errorf("%s: %s", n.Name, line)
 		}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +29,10 @@ type Setup struct {
 	OpenWire bool   // add an OpenWire connector to each node
 	AMQP     bool   // add an AMQP connector to each node
 	MQTT     bool   // add an MQTT connector to each node
-	Secure   bool   // use TLS for replication; QUORATE_SECURE enables this for all clusters
+	Secure   bool   // use certificates for replication; QUORATE_SECURE enables this for all clusters
+
+	// NoApprovals leaves it to the test to approve new keys. Otherwise a node that the members refuse is approved.
+	NoApprovals bool
 
 	// AllClients makes every node accept clients. It sets clients="all", a securityToken, and a
 	// drainDelay of 0. An attribute that Extra contains is not set again.
@@ -101,6 +105,11 @@ func New(t testing.TB, s Setup) *Cluster {
 			n.MQTT = fmt.Sprintf("%s:%d", host.IP, port[0])
 		}
 		c.Nodes = append(c.Nodes, n)
+	}
+	for _, n := range c.Nodes {
+		if !s.NoApprovals {
+			n.approvers = slices.Clone(c.Nodes)
+		}
 	}
 	if s.Secure {
 		c.writeCertificates()

@@ -43,7 +43,8 @@ type Node struct {
 	LongTimeouts bool          // see Setup.LongTimeouts
 	Env          []string      // additional environment variables, as NAME=VALUE
 
-	control controlConn // used by lab nodes only
+	control   controlConn // used by lab nodes only
+	approvers []*Node     // see Setup.NoApprovals
 
 	mu            sync.Mutex
 	cmd           *exec.Cmd
@@ -98,9 +99,10 @@ func (n *Node) Start() error {
 	}
 	r, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
-	var echo io.Writer
+	refused := make(refusedKeys, 1)
+	var echo io.Writer = refused
 	if os.Getenv("QUORATE_ECHO") != "" {
-		echo = prefixed{n.Name}
+		echo = io.MultiWriter(refused, prefixed{n.Name})
 	}
 	done, logRead := make(chan struct{}), make(chan struct{})
 	started := make(chan error, 1)
@@ -138,6 +140,7 @@ func (n *Node) Start() error {
 		return err
 	}
 	n.cmd, n.done, n.exitRequested = cmd, done, false
+	go n.approveUntil(done, refused)
 	return nil
 }
 
