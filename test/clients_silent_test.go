@@ -101,6 +101,11 @@ func TestSilentMasterAndLibraries(t *testing.T) {
 			for _, l := range chosen {
 				m.connect(ctx, l, commands[l.name])
 			}
+			// These may try the silent node once more: Spring opens a new connection after a failed commit, and
+			// Paho can report one lost connection twice, which skips a node.
+			for _, name := range []string{"spring-queue", "spring-topic", "paho-qos1", "paho-qos2"} {
+				m.delays[name] += 5 * time.Second
+			}
 			m.silenceMasters(ctx, net, rounds(10))
 			m.streams.finish(ctx)
 		})
@@ -127,7 +132,7 @@ func TestSilentClientUnderLoad(t *testing.T) {
 		if err := errors.Join(app.Signal(step.signal), timing.Sleep(ctx, step.length), app.Signal(syscall.SIGCONT)); err != nil {
 			t.Fatal(err)
 		}
-		m.streams.advance(ctx, 2000) // more than the application's backlog
+		m.streams.advance(ctx, 150) // more than the application's backlog
 		if n := m.streams.takeReconnects(); n > 0 {
 			t.Errorf("%s caused %d needless reconnects", step.name, n)
 		} else {

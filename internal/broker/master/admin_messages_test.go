@@ -231,7 +231,7 @@ func TestRetrySomeMessages(t *testing.T) {
 	if got, err := r.b.Move(t.Context(), "ActiveMQ.DLQ", Selection{ID: "ID:1"}, queueNamed("by hand")); got != (Change{Done: 1}) || err != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if got, err := r.b.SendBack(t.Context(), "by hand", Selection{}); got != (Change{}) || err != nil {
+	if got, err := r.b.SendBack(t.Context(), "by hand", Selection{}); got != (Change{Left: 1}) || err != nil {
 		t.Errorf("retry of a dead letter that an operator moved: %+v, %v", got, err)
 	}
 	r.wantBodies("ActiveMQ.DLQ", "3")

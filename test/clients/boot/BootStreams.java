@@ -24,7 +24,7 @@ import org.springframework.jms.support.JmsUtils;
 @EnableAutoConfiguration
 public class BootStreams {
     private static final int PACE_MS = Integer.parseInt(System.getenv().getOrDefault("PACE_MS", "100"));
-    private static final int MAX_BACKLOG = 1000;
+    private static final int MAX_BACKLOG = 100;
     private static final Map<String, Integer> RECEIVED = new ConcurrentHashMap<>();
     private static final PrintStream EVENTS = System.out;
     private static List<String> names;

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import paho.mqtt.client as mqtt
 import stomp
-from proton import Connection, Delivery, Event, Message
+from proton import Connection, Delivery, Event, Message, Url
 from proton.handlers import MessagingHandler
 from proton.reactor import Backoff, Container, DurableSubscription
 
@@ -59,7 +59,9 @@ class StompClient(stomp.ConnectionListener):
     def stay_connected(self, nodes: Nodes, client_id: str) -> None:
         # example: stomp.py
         while True:  # subscribe and resend in on_connected; set self.lost in on_disconnected
-            self.conn = stomp.Connection12(nodes, heartbeats=(10000, 2000), timeout=3, reconnect_attempts_max=-1, reconnect_sleep_max=1)
+            # The socket's timeout detects a silent node. The library's own check can call on_disconnected twice.
+            self.conn = stomp.Connection12(nodes, timeout=3, heartbeats=(10000, 1000), heart_beat_receive_scale=10,
+                                           reconnect_attempts_max=-1, reconnect_sleep_max=1)
             self.conn.set_listener("", self)
             try:
                 self.conn.connect(headers={"client-id": client_id})
@@ -182,14 +184,18 @@ class ProtonStream(MessagingHandler):
         self.unconfirmed: Delivery | None = None
         self.container = Container(self)
 
+    # example: Qpid Proton
     def connect(self, nodes: Nodes, client_id: str) -> Connection:
-        container = self.container
-        # example: Qpid Proton
-        container.container_id = client_id  # must differ for each connection
+        self.container.container_id = client_id  # must differ for each connection
         urls = [f"amqp://{host}:{port}" for host, port in nodes]
-        connection = container.connect(urls=urls, reconnect=Backoff(max_delay=1), heartbeat=3)
-        # end of example
+        connection = self.container.connect(urls=urls, reconnect=Backoff(max_delay=1), heartbeat=3)
+        connection.next_urls = itertools.cycle(urls)
         return connection
+
+    def on_connection_bound(self, event: Event) -> None:
+        # Proton would start again with the first node, and has no timeout for connecting to a silent one.
+        event.connection.url = Url(next(event.connection.next_urls))
+    # end of example
 
     def on_start(self, event: Event) -> None:
         options = DurableSubscription() if self.kind == "topic" else None
