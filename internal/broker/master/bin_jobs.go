@@ -64,6 +64,7 @@ func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.Qu
 		switch {
 		case errors.Is(err, store.ErrLost):
 			c.Left++
+			ReviewOf(ctx).Cause = "they are damaged, and no node has a good copy"
 			continue
 		case errors.Is(err, store.ErrNotFound): // another restore has taken it
 			continue
