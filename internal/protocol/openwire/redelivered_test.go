@@ -176,6 +176,8 @@ func TestRefusedCopies(t *testing.T) {
 			p.send("q,other", "1")
 			p.consume("other", 1, 1)
 			old := p.receive("1")
+			p.consume("q", 2, 1)
+			p.receive("1")
 			n.Failover()
 			p = login(t, address, "c", failover(true))
 			p.sent = 1
@@ -262,5 +264,24 @@ func TestBrowserAcknowledgesAnOldCopy(t *testing.T) {
 		p.mustSucceed(ack(wire.AckStandard, browsed))
 		p.mustSucceed(duplicateAck(p.receive("1+")[0]))
 		p.crashAndExpect(address, "1+")
+	})
+}
+
+// A consumer with optimizeAcknowledge has usually processed the messages that it rejects as duplicates. They
+// must not become dead letters, and the client must accept their next delivery.
+func TestLazyConsumerGetsDuplicatesAgain(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		address, p := sendAndReconnect(t, "1", "2")
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1},
+			Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10, OptimizedAcknowledge: true})
+		got := p.receive("1+1", "2+1")
+		p.mustSucceed(duplicateAck(got[0]))
+		p.mustSucceed(ack(wire.AckStandard, got[1]))
+		again := p.receive("1+1")
+		if _, isAlias := cutAlias(again[0].Message.MessageID.ProducerID.ConnectionID); !isAlias {
+			t.Errorf("the message has the ID %v, which the client would reject again", again[0].Message.MessageID)
+		}
+		p.mustSucceed(ack(wire.AckStandard, again...))
+		p.crashAndExpect(address)
 	})
 }

@@ -315,7 +315,7 @@ func TestResentOnePhaseCommitReportsNoRollback(t *testing.T) {
 			d = login(t, address, "d", failover(true))
 			d.steps(x, wire.CommitOnePhase, "-7")
 			d.consume("out", 1, 10)
-			d.receive("1+1")
+			d.receive("1")
 		})
 	}
 }
