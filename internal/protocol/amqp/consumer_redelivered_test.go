@@ -21,6 +21,9 @@ func TestRefusedRedeliveryAfterFailover(t *testing.T) {
 			p.send(0, text(s), 512, nil)
 			want[*wire.Disposition](p)
 		}
+		p.consume(1, "q", 10)
+		p.transfer()
+		p.transfer()
 		n.Failover()
 		p = open(t, address, "receiver")
 		p.consume(0, "q", 10)

@@ -527,7 +527,7 @@ func TestEachQoS2StepIsOneEntry(t *testing.T) {
 				}
 				c.Hold(false, false)
 			}
-			step(sender, &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("1")}, 2) // inbound and outbound
+			step(sender, &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("1")}, 3) // inbound, the first marks of the subscription, and outbound
 			step(sender, &wire.Ack{Kind: wire.TypePubrel, ID: sender.wantAck(wire.TypePubrec)}, 1)
 			id := device.messages("t", "1")[0].ID
 			step(device.peer, &wire.Ack{Kind: wire.TypePubrec, ID: id}, 1)

@@ -123,7 +123,7 @@ func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
 			c.send(fmt.Sprintf("SEND\ndestination:/queue/%s\npersistent:%t\n\n%d^@", queue, queue == "a", i))
 			c.want(frame.Message)
 		}
-		c.send("SEND\ndestination:/queue/o\nreceipt:o\n\nnext^@")
+		c.send("SEND\ndestination:/queue/o\npersistent:false\nreceipt:o\n\nnext^@")
 		c.want(frame.Receipt)
 		h.log.Hold(true, false)
 		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 3) +

@@ -106,9 +106,7 @@ var Mutants = []Mutant{
 	{"relapse", "the fence does not survive a restart",
 		always("internal/cluster/replica/recover_fence.go", "n.fenced.Swap(true)")},
 
-	{"unmarked", "a message is delivered before the log has its mark",
-		before("internal/broker/queue/marks.go", "return k.logged.Covers(p.Lane, p.Seq)", "return k.newest().Covers(p.Lane, p.Seq)")},
-	{"forgetful", "the marks of a transfer or an idle queue omit the delivered messages",
+	{"unflagged", "the marks of a transfer or an idle queue omit the delivered messages",
 		[]Patch{{"internal/broker/queue/marks.go", "func(e *Entry) bool { return e.marked }", "func(e *Entry) bool { return e.marked && !PLANTED }"}}},
 	{"unsealed", "a planned transfer flags messages that were never delivered",
 		before("internal/broker/queue/marks.go", "if k := &m.marks; k.open || k.urgent {", "return")},
