@@ -70,6 +70,7 @@ func TestStoreKeepsItsLoginsWithoutItsFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		must(t, append(start, "--config", file, "--store", filepath.Join(data, "store"))...)
+		must(t, "cluster", "lift", "--yes", "--data", data)
 		must(t, "stop", "--data", data)
 	}
 	runWith(`<plugins><simpleAuthenticationPlugin><users><authenticationUser username="ann" password="a" groups="g"/></users></simpleAuthenticationPlugin></plugins>`)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -106,8 +107,13 @@ func TestNodeWithoutLoginsServesNoClients(t *testing.T) {
 
 			// A rolling restart brings the requirement back, and excludes no node on its way.
 			for _, m := range all {
-				if st := byRole(all)[0].Status(); len(st.Requires) > 0 {
-					t.Fatalf("the cluster requires %s before the last restart", st.Requires)
+				for _, other := range all {
+					st := other.await("all nodes follow a master", func(st console.Status) bool {
+						return isElected(st.Master) && !slices.ContainsFunc(st.Members, console.Member.Missing)
+					})
+					if len(st.Requires) > 0 {
+						t.Fatalf("the cluster requires %s before the last restart", st.Requires)
+					}
 				}
 				m.restartWithLogins(true)
 			}
