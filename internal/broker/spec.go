@@ -40,6 +40,10 @@ type Spec struct {
 	// if that only lacks the conversion prefix, and never replaces the subscription.
 	Guest bool `cbor:",omitempty"`
 
+	// Selective means that Replay selects only the messages that the consumers behind a bridge select. A message can
+	// then return while this broker has consumers too.
+	Selective bool `cbor:",omitempty"`
+
 	// ValueBytes is the length of the client's texts that Value keeps. They count toward the memory for objects.
 	ValueBytes int `cbor:",omitempty"`
 }

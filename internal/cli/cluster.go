@@ -115,7 +115,8 @@ func clusterStatusCommand() *cobra.Command {
 The exit status is 1 if no node responds or there is no master. With --complete, it is also 1
 if a configured node is not a member, is missing, is catching up, or is not eligible for
 election. In those cases one more failure could interrupt service. Unrepaired damage,
-replicas that differed at the last verification, and nodes of a second cluster count too.
+replicas that differed at the last verification, nodes of a second cluster, and a bridge that
+cannot forward count too.
 
 On a standby site, the exit status is 1 if the primary site does not respond. With --complete,
 it is 0 only if the primary site confirms, while the command runs, that the standby site has
@@ -148,6 +149,7 @@ every log entry.`,
 			reasons = append(reasons, err.Error())
 		}
 		reasons = append(reasons, incompleteReasons(bestInformed(informed))...)
+		reasons = append(reasons, bridgeFaults(bestInformed(informed).Bridges)...)
 		show := func() error { return printCluster(c.OutOrStdout(), informed) }
 		if *asJSON {
 			show = func() error { return printJSON(c.OutOrStdout(), answers) }

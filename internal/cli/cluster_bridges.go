@@ -33,3 +33,16 @@ func printBridges(out io.Writer, all []console.Bridge) error {
 	fmt.Fprintln(out)
 	return printTable(out, []string{"NETWORK", "URL", "BROKER", "FORWARDED", "FETCHED", "IN FLIGHT", "STATE"}, rows, nil)
 }
+
+// bridgeFaults describes each bridge that cannot forward.
+func bridgeFaults(all []console.Bridge) (reasons []string) {
+	for _, b := range all {
+		switch subject := "the bridge " + b.Connector + " to " + b.URL; {
+		case !b.Connected:
+			reasons = append(reasons, subject+" is not connected")
+		case b.Blocked:
+			reasons = append(reasons, subject+" cannot forward some messages")
+		}
+	}
+	return reasons
+}

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -30,7 +31,7 @@ var networkKeys = []Key{
 		set: boolean(func(t *target) *bool { return &t.network.Start }),
 		Doc: "`false` disables the connector."},
 	{Name: "network.networkTTL", XML: []string{pathNetwork + "@networkTTL"}, Type: "number", Without: "1", set: setNetworkTTL,
-		Doc: "Number of brokers that a message or a subscription may pass through. -1 means no limit. Only `replayWhenNoConsumers` returns a message to an earlier broker."},
+		Doc: "Number of brokers that a message or a subscription may pass through. -1 means no limit. A return to an earlier broker does not count; see `replayWhenNoConsumers`."},
 	{Name: "network.messageTTL", XML: []string{pathNetwork + "@messageTTL"}, Type: "number", Without: "`networkTTL`",
 		set: integer(func(t *target) *int { return &t.network.MessageTTL }, -1, math.MaxInt32),
 		Doc: "Like `networkTTL`, for messages only."},
@@ -40,9 +41,9 @@ var networkKeys = []Key{
 	{Name: "network.prefetchSize", XML: []string{pathNetwork + "@prefetchSize"}, Type: "number", Default: "1000",
 		set: integer(func(t *target) *int { return &t.network.Prefetch }, 1, 100_000),
 		Doc: "Maximum number of messages in flight for each queue or topic."},
-	{Name: "network.conduitSubscriptions", XML: []string{pathNetwork + "@conduitSubscriptions"}, Type: "true or false", Default: "true",
-		set: boolean(func(t *target) *bool { return &t.network.Conduit }),
-		Doc: "Whether all remote consumers of a destination share one local subscription. Their selectors are then ignored. With `false`, each queue consumer has its own subscription and selector. Topic consumers always share one subscription, which prevents duplicates."},
+	{Name: "network.conduitSubscriptions", XML: []string{pathNetwork + "@conduitSubscriptions"}, Type: "true or false", Without: "by selector",
+		set: explicitBoolean(func(t *target) *Conduit { return &t.network.Conduit }),
+		Doc: "Which remote consumers of a queue share one local subscription. By default, those with the same selector do, and the bridge applies that selector. With `true`, all do, and their selectors are ignored. With `false`, each has its own subscription and selector. Topic consumers always share one subscription, which prevents duplicates."},
 	{Name: "network.conduitNetworkQueueSubscriptions", XML: []string{pathNetwork + "@conduitNetworkQueueSubscriptions"}, Type: "true or false", Default: "false",
 		set: boolean(func(t *target) *bool { return &t.network.ConduitQueue }),
 		Doc: "Like `conduitSubscriptions`, for remote queue consumers that are themselves bridges to further brokers."},
@@ -104,6 +105,17 @@ var networkKeys = []Key{
 	{Name: "network.minConnectTime", XML: []string{pathNetwork + "@uri?minConnectTime"}, Type: "duration", Default: "5s",
 		set: duration(func(t *target) *time.Duration { return &t.network.MinConnectTime }, 0, time.Hour),
 		Doc: "A connection that lasts less than this time counts as a failed attempt."},
+}
+
+// explicitBoolean sets a field to "true" or "false". The field has a third value without the key.
+func explicitBoolean[T ~string](field func(*target) *T) setter {
+	return func(t *target, s string) (string, error) {
+		b, err := parseBool(s)
+		if err == nil {
+			*field(t) = T(strconv.FormatBool(b))
+		}
+		return "", err
+	}
 }
 
 // setNetworkTTL sets MessageTTL and ConsumerTTL, unless they are set explicitly.

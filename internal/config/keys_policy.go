@@ -92,12 +92,12 @@ var policyKeys = []Key{
 	policyFlag("useConsumerPriority", "true", func(p *policy.Policy) *bool { return &p.UseConsumerPriority },
 		"Whether consumers with a higher priority are preferred. Other consumers receive messages only while those are busy."),
 
-	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Default: "false",
-		set: boolean(func(t *target) *bool { return &t.policy.Replay }),
-		Doc: "Whether messages from another broker in the network are sent back to that broker's consumers while the local queue has no consumer. Otherwise they wait for a local consumer."}),
+	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Without: "between Quorate clusters",
+		set: explicitBoolean(func(t *target) *policy.Replay { return &t.policy.Replay }),
+		Doc: "Whether a message from another broker returns to that broker's consumers if no local consumer selects it. With `true`, messages also return to ActiveMQ and Quorate 0.4, while the local queue has no consumer. With `false`, they wait for a local consumer."}),
 	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "0",
 		set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.ReplayDelay }, 0, maxPolicyDuration)),
-		Doc: "Delay between the close of the last local consumer and the start of the replay."}),
+		Doc: "Delay between the close of a local consumer and the return of the messages that it selects."}),
 
 	policyFlag("prioritizedMessages", "false", func(p *policy.Policy) *bool { return &p.Prioritized },
 		"Whether messages are delivered by priority, from 9 down to 0. Otherwise they are delivered in order of arrival."),

@@ -15,6 +15,16 @@ import (
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
+// Conduit says which remote consumers of a queue share a subscription.
+type Conduit string
+
+// The choices of conduitSubscriptions.
+const (
+	ConduitBySelector Conduit = ""      // those with the same selector
+	ConduitAll        Conduit = "true"  // all, and their selectors are ignored
+	ConduitNone       Conduit = "false" // each has its own
+)
+
 // A Network is a networkConnector. It forwards messages to remote brokers and, with Duplex, also
 // receives messages from them.
 type Network struct {
@@ -27,7 +37,7 @@ type Network struct {
 	MessageTTL   int  // brokers that a message may pass through; -1 means no limit
 	ConsumerTTL  int  // brokers that a subscription may pass through; -1 means no limit
 	Prefetch     int  // messages in flight per queue or topic
-	Conduit      bool // one subscription for all remote consumers of a destination
+	Conduit      Conduit
 	ConduitQueue bool // like Conduit, for queue consumers that are bridges to further brokers
 	DynamicOnly  bool // forward for a durable subscription only once its consumer is connected
 	StaticOnly   bool // forward only Static, regardless of Included and of consumers

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/broker/policy"
 )
 
 func TestNetworks(t *testing.T) {
@@ -121,7 +123,7 @@ func TestAddressesOfOneBrokerAgreeOnHostNames(t *testing.T) {
 func TestReplay(t *testing.T) {
 	cfg, report := reportOf(t, `<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue=">"><networkBridgeFilterFactory>
 		<conditionalNetworkBridgeFilterFactory replayWhenNoConsumers="true" replayDelay="500"/></networkBridgeFilterFactory></policyEntry></policyEntries></policyMap></destinationPolicy></broker>`)
-	if cfg == nil || !cfg.Messaging.Policies.Entries[0].Policy.Replay || cfg.Messaging.Policies.Entries[0].Policy.ReplayDelay != 500*time.Millisecond || strings.Contains(report, "ignored") {
+	if cfg == nil || cfg.Messaging.Policies.Entries[0].Policy.Replay != policy.ReplayAlways || cfg.Messaging.Policies.Entries[0].Policy.ReplayDelay != 500*time.Millisecond || strings.Contains(report, "ignored") {
 		t.Errorf("got %+v: %s", cfg, report)
 	}
 }

@@ -116,7 +116,7 @@ func TestNetworkConnectorURIs(t *testing.T) {
 			for _, b := range n.Brokers {
 				got = append(got, n.Name+" "+b.Addresses[0])
 			}
-			if n.Duplex || !n.Conduit || n.MessageTTL != 1 {
+			if n.Duplex || n.Conduit != ConduitBySelector || n.MessageTTL != 1 {
 				t.Errorf("%s: connector %s lacks the defaults", text, n.Name)
 			}
 		}

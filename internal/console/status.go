@@ -174,6 +174,7 @@ type Bridge struct {
 	Forwarded uint64    `json:"forwarded"` // messages confirmed by the remote broker since this node became master
 	Fetched   uint64    `json:"fetched,omitempty"`
 	UnderWay  int       `json:"underWay"`          // messages forwarded and not yet confirmed
+	Blocked   bool      `json:"blocked,omitempty"` // the bridge is connected, but a broker refuses a subscription or a message
 	Trouble   string    `json:"trouble,omitempty"` // why the bridge is disconnected, or which messages it cannot forward
 }
 

@@ -44,3 +44,7 @@ func DeliveredTopics(names []string, sent string, bridge bool) []string {
 func IsReservedTopic(name string) bool {
 	return strings.HasPrefix(strings.TrimPrefix(name, "VirtualTopic."), "$")
 }
+
+// FedProperty records the ids of the consumer queues that a virtual topic's message has fed, as in "3-7,9". Each copy
+// stores the record, so names would be too long. The ids have no meaning in another store.
+const FedProperty = "quorate-fed-queue-ids"

@@ -139,7 +139,8 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 		set.clusterClients = append(set.clusterClients, clusterClients{cfg, opts.Cluster})
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error {
 			opts := opts
-			opts.ResourceID, opts.Recovery = n.brokerID(), n.recoveryID()
+			opts.ResourceID = n.brokerID()
+			opts.Lineage, opts.Recovery = n.lineage()
 			return openwire.Serve(ctx, conn, set.broker, opts)
 		}), openwire.Begins, nil}, nil
 	case "amqp":

@@ -34,19 +34,31 @@ func (n *Node) startBridges(b *master.Broker) *networks {
 	all.serving.Go(func() { watchBacklogs(ctx, b, n.log) })
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
 		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
-	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, Cluster: n.brokerID(), URL: n.brokerURL(), Logger: n.log,
+	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, Cluster: n.brokerID(), Lineage: n.lineage, URL: n.brokerURL(), Logger: n.log,
 		Started: b.AdviseBridge, Ordinary: b.IsOrdinaryQueue, Exclusive: b.IsExclusiveQueue, FetchesReplies: b.FetchesReplies, Budget: b.Budget(),
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
 			o := o
-			o.Recovery = n.recoveryID()
+			o.Lineage, o.Recovery = n.lineage()
 			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName, n.log}, b, o) }) // the bridge logs the error
 			return near
 		}})
 	all.Update(networkConnectors(n.running.Load().cfg, n.log))
 	return all
 }
+
+// lineage returns the values by which other clusters know this one; see broker.Neighbour. The lineage is empty while a
+// node may return to a release that would misread it in the paths of stored messages.
+func (n *Node) lineage() (lineage, recovery string) {
+	if n.store.Level() >= lineageLevel {
+		lineage = n.brokerID()
+	}
+	return lineage, n.recoveryID()
+}
+
+// lineageLevel is the format level from which broker paths have lineages.
+const lineageLevel = 8
 
 // watchBacklogs logs the backlog of a bridge that is unread at two checks in a row, and again whenever it has doubled. The
 // connector may have belonged to another broker, so the check does not depend on the configuration.
@@ -140,7 +152,7 @@ func durables(b *master.Broker) (all []bridge.Durable) {
 // bridgeTerms translates a networkConnector into the settings of a bridge.
 func bridgeTerms(c *config.Network) *bridge.Terms {
 	t := &bridge.Terms{
-		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit, ConduitQueue: c.ConduitQueue,
+		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit != config.ConduitNone, IgnoreSelectors: c.Conduit == config.ConduitAll, ConduitQueue: c.ConduitQueue,
 		DynamicOnly: c.DynamicOnly, StaticOnly: c.StaticOnly, Temporary: c.Temporary, LowPriority: c.LowPriority, Priority: c.Priority, OnceQueues: c.OnceQueues, OnceTopics: c.OnceTopics,
 		User: c.User, Password: c.Password, RemoteUser: c.RemoteUser, RemotePassword: c.RemotePassword,
 		Excluded: config.Destinations(c.Excluded), Included: config.Destinations(c.Included), Static: config.Destinations(c.Static), ForceDurable: config.Destinations(c.ForceDurable), VirtualDemand: c.VirtualDemand,
@@ -168,7 +180,7 @@ func (ns *networks) status() (all []console.Bridge) {
 	}
 	for _, s := range ns.Bridges() {
 		all = append(all, console.Bridge{Connector: s.Connector, URL: s.URL, Broker: s.Broker, Connected: s.Connected, Since: s.Since, Duplex: s.Duplex,
-			Forwarded: s.Forwarded, Fetched: s.Fetched, UnderWay: s.UnderWay, Trouble: s.Trouble})
+			Forwarded: s.Forwarded, Fetched: s.Fetched, UnderWay: s.UnderWay, Blocked: s.Blocked, Trouble: s.Trouble})
 	}
 	return all
 }

@@ -452,7 +452,7 @@ func (c *localConn) duplexPeer() *bridgePeer {
 	if c.Info().DuplexName == "" {
 		return nil
 	}
-	return &bridgePeer{message.LastBroker(c.Info().Via), c.Info().DuplexName, c.Info().DuplexURL, c.Info().Remote, true}
+	return &bridgePeer{broker.NameOf(c.neighbour), c.Info().DuplexName, c.Info().DuplexURL, c.Info().Remote, true}
 }
 
 func (a *advisor) adviseDuplex(c *localConn, started bool) {

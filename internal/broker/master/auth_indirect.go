@@ -29,9 +29,16 @@ func (c *localConn) mayReplace(o *localConn) bool {
 
 // A clientKey is unique among the open connections. For a bridge it includes the user's record. The client id of a
 // bridge is predictable, and the operator of this broker cannot change it, so another user must not be able to occupy it.
-type clientKey struct{ id, bridgeUser string }
+// Two clusters with one brokerName have the same client ids, so the key includes their lineage too.
+type clientKey struct{ id, bridgeUser, neighbour string }
 
-func (c *localConn) clientKey() clientKey { return clientKey{c.Info().ClientID, c.bridgeUser} }
+func (c *localConn) clientKey() clientKey {
+	key := clientKey{id: c.Info().ClientID, bridgeUser: c.bridgeUser}
+	if c.negotiated {
+		key.neighbour = c.neighbour
+	}
+	return key
+}
 
 // mayRoute checks that the user may create every destination that a send of m to d would create,
 // including the targets of composite destinations. It creates nothing. If m is nil, the targets

@@ -56,6 +56,8 @@ type connection struct {
 	formerID, formerClient string // see precede
 
 	bridgeUser  string // see clientKey
+	neighbour   string // the ID of the broker behind a bridge, or ""
+	negotiated  bool   // that ID has a lineage, so the broker takes replays and broker.FedQueues
 	clusterMark string // the part of a subscription's name that identifies the Quorate cluster behind a bridge, or ""
 	scheduledBy string // the propOwner of an internal connection without permissions
 

@@ -102,10 +102,11 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 	c.id = ms.ids.Add(1)
 	c.Principal.Store(p)
 	if info.Via != "" {
-		c.bridgeUser = c.UserRecord()
+		c.bridgeUser, c.neighbour = c.UserRecord(), message.LastBroker(info.Via)
+		c.negotiated = broker.HasLineage(c.neighbour)
 	}
 	if info.Via != "" && info.Cluster != "" {
-		c.clusterMark = "_@" + message.BrokerMark(info.Cluster, message.LastBroker(info.Via))
+		c.clusterMark = "_@" + message.BrokerMark(info.Cluster, broker.NameOf(c.neighbour))
 	}
 	c.room = queue.NewByteBudget(broker.MaxUnwritten, c.reopened)
 	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
@@ -195,19 +196,20 @@ func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
 	return nil, nil
 }
 
-// checkNamesakesLocked refuses a bridge whose broker has the name of another neighbour. A route through this broker would take
-// the two for one, and skip the messages between them. Any user can claim a name, so that of another user causes only a warning.
+// checkNamesakesLocked refuses a bridge whose broker has the name of another neighbour, unless both have a lineage. A route
+// through this broker would take the two for one, and skip the messages between them.
+// Any user can claim a name, so that of another user causes only a warning.
 func (t *connTable) checkNamesakesLocked(c *localConn) error {
 	if c.Info().Cluster == "" {
 		return nil
 	}
 	for o := range t.all {
 		self, other := c.Info(), o.Info()
-		isNamesake := other.Via == self.Via && other.Cluster != "" && other.Cluster != self.Cluster
+		isNamesake := broker.MayBeSame(o.neighbour, c.neighbour) && other.Cluster != "" && other.Cluster != self.Cluster
 		if multiHop := self.Relays || other.Relays; !isNamesake || !multiHop {
 			continue
 		}
-		name := message.LastBroker(c.Info().Via)
+		name := broker.NameOf(c.neighbour)
 		if c.mayReplace(o) {
 			return broker.Errorf(broker.KindInUse, "connect", "another neighbour of the broker %s has the brokerName %q too, so neither would get the other's messages: give each broker its own name", c.master.cfg.Name, name)
 		}

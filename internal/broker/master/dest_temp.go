@@ -325,9 +325,9 @@ func (o *ownership) is(c *localConn) bool { return c.is(o.conn.Load()) }
 func (c *localConn) endTempWithConn(d message.Destination) {
 	switch expected := c.expected.Load(); {
 	case expected && c.returns() && c.detachTemp(d):
+	case c.Info().Via != "" && c.parkMirror(d):
 	case expected && c.master.handover.begun.Load():
 		c.master.temps.deleteFor(d, ledger.NotHandedOver)
-	case c.Info().Via != "" && c.parkMirror(d):
 	default:
 		c.master.temps.delete(d)
 	}

@@ -68,7 +68,8 @@ func withFailedAt(m *message.Message, from string) *message.Message {
 
 // checkFailedHere refuses to retry a dead letter that withFailedAt has marked with another broker.
 func (dl *deadLetterRouter) checkFailedHere(op string, m *message.Message) error {
-	if at := textProperty(m, propFailedAt); at != "" && at != dl.master.cfg.Name {
+	self := broker.Neighbour{Name: dl.master.cfg.Name, Lineage: dl.master.cfg.Statistics.BrokerID}
+	if at := textProperty(m, propFailedAt); at != "" && !broker.MayBeSame(at, self.ID()) {
 		return broker.Errorf(broker.KindInvalidDestination, op, "the dead letter of %s belongs to a subscriber at the broker %q: "+
 			"copy it to that topic for all subscribers, or add --force if that subscriber is here now", m.Original, broker.Clip(at))
 	}

@@ -245,6 +245,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	ms.handover.begun.Store(true)
 	ms.relays.freeze(ctx)
 	ms.handover.awaitClosing(ctx)
+	ms.temps.deadLetterMirrors()
 	wills := ms.wills.handOver(ctx)
 	ms.handover.sealed.Store(true)
 	ms.handover.awaitRemovals(ctx)

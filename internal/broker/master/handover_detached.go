@@ -340,7 +340,12 @@ func (ds *detached) expire(now time.Time) (more bool) {
 	for _, d := range ended {
 		delete(ds.clients, d.conn.Info().ID)
 		for dest := range d.temps {
-			temps[dest] = reg.temps[dest]
+			if box, ok := reg.temps[dest].(*mailbox); ok && d.conn.Info().ID == unknownOwner { // it may have been a mirror
+				d.parked[dest] = box
+				ds.master.observe(Event{Kind: DestinationRemoved, Destination: dest})
+			} else {
+				temps[dest] = reg.temps[dest]
+			}
 			delete(reg.temps, dest)
 		}
 	}
@@ -352,8 +357,7 @@ func (ds *detached) expire(now time.Time) (more bool) {
 			s.end(queue.Seen)
 		}
 		for _, box := range d.parked {
-			reg.resources.release(&box.charge)
-			box.end(ledger.NotResumed)
+			ds.master.temps.endUnclaimed(box)
 		}
 		d.conn.Cancel()
 	}

@@ -68,28 +68,28 @@ type mailbox struct {
 	topicLedger *ledger.Counters // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 
 	// Only the shard uses the following fields.
-	machine         *queue.Machine
-	tail            uint64 // highest Seq in an arrival event; the store may be ahead
-	recoveredTail   uint64 // highest Seq that earlier masters have assigned
-	dirty           bool
-	lowMemory       bool
-	bytes           int // memory of the machine, as last added to shard.bytes
-	groupBytes      int // see countGroups
-	browsers        []*browser
-	spill           spillKey // 0: nothing was spilled
-	offloaded       spillKey // the list of delivered non-persistent messages; see shard.offload
-	alarm           int64    // time of the next dispatch without an event
-	alarmAt         int      // index in the alarm heap plus 1; 0: no alarm
-	expiry          int64    // time of the next expiry scan
-	pulls           []pullWaiter
-	held            heldMessages
-	withheld        withheldMessages
-	startExcess     volume        // messages beyond the limits when this term began or they changed; see binsOverflow
-	dropLimit       volume        // the limits to which startExcess refers
-	purgeBin        store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
-	remoteOnlySince int64         // the time since which only other brokers are served, see replay; 0 while a local consumer is
-	pendingMoves    int           // messages whose move out of the mailbox has not completed
-	deferred        []request     // page reads that wait until pendingMoves has dropped
+	machine       *queue.Machine
+	tail          uint64 // highest Seq in an arrival event; the store may be ahead
+	recoveredTail uint64 // highest Seq that earlier masters have assigned
+	dirty         bool
+	lowMemory     bool
+	bytes         int // memory of the machine, as last added to shard.bytes
+	groupBytes    int // see countGroups
+	browsers      []*browser
+	spill         spillKey // 0: nothing was spilled
+	offloaded     spillKey // the list of delivered non-persistent messages; see shard.offload
+	alarm         int64    // time of the next dispatch without an event
+	alarmAt       int      // index in the alarm heap plus 1; 0: no alarm
+	expiry        int64    // time of the next expiry scan
+	pulls         []pullWaiter
+	held          heldMessages
+	withheld      withheldMessages
+	startExcess   volume        // messages beyond the limits when this term began or they changed; see binsOverflow
+	dropLimit     volume        // the limits to which startExcess refers
+	purgeBin      store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
+	replays       *replayState  // nil unless a bridge fetches messages for a consumer
+	pendingMoves  int           // messages whose move out of the mailbox has not completed
+	deferred      []request     // page reads that wait until pendingMoves has dropped
 
 	gated bool // the mailbox is in shard.gated
 

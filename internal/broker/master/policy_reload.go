@@ -230,7 +230,7 @@ func (s *shard) reconfigure(bounded []*mailbox, rescan bool) {
 				box.machine.Rerank(l.consumer, exclusive, priority)
 			}
 		}
-		box.replay(now)
+		box.reviewReplay()
 		if period := box.policy().ExpirePeriod.Milliseconds(); period > 0 {
 			box.expiry = min(box.expiry, now+period)
 		} else {

@@ -107,7 +107,7 @@ func compareBools(a, b bool) int {
 func (c *resumingConn) checkUnique(owners map[[3]string]*resumingConn) (err error) {
 	var bridgeUser string // as in clientKey
 	if c.Login.Via != "" {
-		bridgeUser = c.Login.Record
+		bridgeUser = c.Login.Record + c.Login.Via
 	}
 	for _, key := range [][3]string{{"connection id", c.Login.ID}, {"client id", c.Login.ClientID, bridgeUser}} {
 		switch other := owners[key]; {

@@ -363,7 +363,7 @@ func (a *virtualAudit) check() {
 		}
 		a.warned = true
 		a.master.cfg.Logger.Warn(`A virtual destination can miss the messages of other brokers: set useVirtualDestSubs="true" on `+lacking+" too",
-			"destination", missing[0].Destination.String(), "broker", broker.Clip(message.LastBroker(all[i].Info().Via)))
+			"destination", missing[0].Destination.String(), "broker", broker.Clip(broker.NameOf(all[i].neighbour)))
 	}
 }
 
@@ -378,13 +378,14 @@ func (c *localConn) VirtualTopicDemand() (consumers []broker.Spec) {
 
 // IsOrdinaryQueue reports whether a bridge's wildcard subscription serves a queue as well as one with its name would. It
 // does not create the consumer queue of a virtual topic, and it cannot ask for the replay of a single queue.
-func (b *Broker) IsOrdinaryQueue(name string) bool {
+// negotiated means that the two brokers know each other by their lineage.
+func (b *Broker) IsOrdinaryQueue(name string, negotiated bool) bool {
 	ms, d := b.current(), message.Destination{Kind: message.Queue, Name: name}
 	if ms == nil {
 		return false
 	}
 	rules := ms.rules()
-	return !rules.virtualTopics().feed(d) && !rules.Policies.For(d).Replay
+	return !rules.virtualTopics().feed(d) && !rules.Policies.For(d).Replay.Reaches(negotiated)
 }
 
 // IsExclusiveQueue reports whether the policy makes all consumers of a queue exclusive. For a wildcard, it reports
@@ -417,6 +418,5 @@ func (b *Broker) FetchesReplies(brokerID string, d message.Destination) bool {
 		return false
 	}
 	t, _ := ms.advisor.subscribers(advisoryTopic(&Event{Kind: DestinationAdded, Destination: d}))
-	via := message.FormatBrokerPath(brokerID)
-	return slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.conn.Info().Via == via })
+	return slices.ContainsFunc(t.listeners(), func(l *source) bool { return broker.MayBeSame(l.sub.conn.neighbour, brokerID) })
 }

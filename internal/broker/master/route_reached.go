@@ -20,7 +20,7 @@ const (
 
 // withReached returns m with a record of the named topics.
 func withReached(m *message.Message, names ...string) *message.Message {
-	c := *withoutReached(m)
+	c := *withoutTopics(m)
 	c.Blank |= message.ReachedKnown
 	if len(names) == 0 || namesExactly(m, names) {
 		return &c
@@ -28,8 +28,11 @@ func withReached(m *message.Message, names ...string) *message.Message {
 	return c.With(message.ReachedProperty, strings.Join(names, ","))
 }
 
-// withoutReached returns m without a record, and without a sender's imitation of one.
-func withoutReached(m *message.Message) *message.Message {
+// withoutReached returns m without the records of its topics and its consumer queues.
+func withoutReached(m *message.Message) *message.Message { return withoutFed(withoutTopics(m)) }
+
+// withoutTopics returns m without a record of its topics, and without a sender's imitation of one.
+func withoutTopics(m *message.Message) *message.Message {
 	if _, listed := m.Property(message.ReachedProperty); listed || m.Blank&message.ReachedKnown != 0 {
 		m = m.Without(message.ReachedProperty)
 		m.Blank &^= message.ReachedKnown

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 )
@@ -34,7 +35,7 @@ func (a *strandAudit) check() {
 		if next[box] = a.found[box] + 1; next[box] == 2 { // a consumer may only be reconnecting
 			path, _ := m.Property(message.BrokerPath)
 			a.master.cfg.Logger.Warn("Messages wait because their bridge may not forward them again: raise the connector's messageTTL, "+
-				"set replayWhenNoConsumers, or consume them at this broker; consumers with different selectors need conduitSubscriptions=false",
+				"set replayWhenNoConsumers=true, or consume them at this broker",
 				"destination", box.dest.String(), "passed", path, "route", route.sub.spec.Via)
 		}
 	}
@@ -73,17 +74,17 @@ func (a *strandAudit) find(box *mailbox) (*message.Message, *source) {
 // strandedRoute returns a bridge's consumer that rejects a message only for its path, if no consumer can get the message.
 // The shard calls it.
 func (b *mailbox) strandedRoute(seen *Seen) (route *source) {
-	if b.machine == nil || b.replayAt(b.shard.now()) != 0 {
+	if b.machine == nil || b.replayAt() != 0 {
 		return nil
 	}
 	matches := func(sel *selector.Selector) bool { return b.matcher(sel)(seen.entry()) }
 	for _, l := range b.consumers() {
 		switch owner := b.machine.Owner(); {
 		case owner != nil && owner != l.consumer, isPlaceholder(&l.sub.spec):
-		case matches(l.sub.selector), l.replays && matches(l.sub.replay):
+		case matches(l.sub.selector), l.route.replays && l.replayMatcher()(seen.entry()):
 			return nil
 		case l.leadsAway():
-			if own, err := selector.Parse(withoutHopFilters(l.sub.spec.Selector)); err == nil && matches(own) {
+			if own, err := selector.Parse(broker.WithoutHopFilters(l.sub.spec.Selector)); err == nil && matches(own) {
 				route = l
 			}
 		}

@@ -29,7 +29,11 @@ func TestStrandedMessagesAreReported(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			var log logBuffer
 			r, q := newRig(t, func(cfg *Config) {
-				withPolicy(func(p *policy.Policy) { p.Replay, p.ReplayDelay = c.replay, 10*auditPeriod })(cfg)
+				withPolicy(func(p *policy.Policy) {
+					if c.replay {
+						p.Replay, p.ReplayDelay = policy.ReplayAlways, 10*auditPeriod
+					}
+				})(cfg)
 				cfg.Logger = log.logger()
 			}), queueNamed("q")
 			for _, spec := range c.consumers {

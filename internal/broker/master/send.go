@@ -115,7 +115,7 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	if err := checkRetainable(m); err != nil && s.only == nil {
 		return false, err
 	}
-	m = c.withoutForgeries(m)
+	m = c.takeFedQueues(s, c.withoutForgeries(m))
 	if c.master.host.ManagesJobs(m.Destination) {
 		return true, c.manageJobs(m, done)
 	}
@@ -176,6 +176,7 @@ func (r *router) findTargets(ctx context.Context, op string, s *outgoing, from *
 		}
 	}
 	s.boxes, s.topics = rt.boxesFor(s.msg, from), rt.topicsFor(s.msg, from)
+	s.feedOnce(rt.rules)
 	if s.kind.needsRecipient() {
 		s.dropLoneMirrors(rt, from)
 	}

@@ -47,7 +47,7 @@ func (c *localConn) withOwners(m *message.Message) *message.Message {
 	if c.Info().Cluster != "" {
 		owner = path[len(path)-1]
 	}
-	return withFailedAt(withJobOwner(m, owner), owner)
+	return withFailedAt(withJobOwner(m, broker.NameOf(owner)), owner)
 }
 
 // refusals holds the destinations whose last forwarded message found no space. It belongs to the
@@ -84,13 +84,14 @@ func (r *refusals) add(to message.Destination, err error) bool {
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
 type sharedKeys struct {
-	common  broker.Producer // the keys that all copies have in common
-	digest  forwardedKey    // of common
-	plain   broker.Producer // the keys without the sender and the hops
-	claimed string          // the Sender in the message
-	own     string          // the Sender of the connection, or "" if its user may remove the messages anyway
-	resent  bool            // the message arrived with Resent
-	orphan  bool            // an earlier broker keeps the message, so its resend can be dropped
+	common   broker.Producer // the keys that all copies have in common
+	digest   forwardedKey    // of common
+	plain    broker.Producer // the keys without the sender and the hops
+	claimed  string          // the Sender in the message
+	own      string          // the Sender of the connection, or "" if its user may remove the messages anyway
+	resent   bool            // the message arrived with Resent
+	listsFed bool            // the neighbour names the queues that it has fed; see send_fed.go
+	orphan   bool            // an earlier broker keeps the message, so its resend can be dropped
 }
 
 // separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.
@@ -119,7 +120,7 @@ func (c *localConn) separate(p *broker.Producer, m *message.Message) (signed *me
 // Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
 // the client may remove the messages anyway. A second hop with the same login changes nothing.
 func (c *localConn) sharedKeysOf(p broker.Producer, m *message.Message, first message.Destination) *sharedKeys {
-	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender, resent: wireOf(m).Resent}
+	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender, resent: wireOf(m).Resent, listsFed: c.negotiated}
 	k.orphan = strings.HasSuffix(k.claimed, message.OrphanMark)
 	if c.Principal.Load() == nil || c.mayDiscard(m.Destination) && c.mayDiscard(first) {
 		return k
@@ -209,7 +210,8 @@ func (d *duplicates) mergeRoutes(s *outgoing) {
 }
 
 // meetsRoutedCopy records the queues of a forwarded message, and reports whether one of them gets the message both from
-// a rule of this broker and from the same rule of another. That happens if bridges forward a virtual topic and its queues.
+// a rule of this broker and from the same rule of another. That happens if bridges forward a topic and its queues, and
+// the sender has not named the queues that it has fed.
 // The second copy cannot be dropped, because the stored keys do not say which queues have received the first.
 func (d *duplicates) meetsRoutedCopy(s *outgoing) (meets bool) {
 	m, keys := s.msg, &d.common.routed
@@ -223,7 +225,9 @@ func (d *duplicates) meetsRoutedCopy(s *outgoing) (meets bool) {
 		}
 		name := box.dest.Name + "\x00" + m.JMSMessageID()
 		keys.add(digestOf(name, own))
-		meets = meets || keys.knows(digestOf(name, other)) || d.storedFor(s, sentTo)
+		// The stored key of the topic's message does not show whether the message has skipped this queue.
+		mayBeSkipped := own == routedBefore && s.shared.listsFed && d.master.rules().virtualTopics().feed(box.dest)
+		meets = meets || keys.knows(digestOf(name, other)) || !mayBeSkipped && d.storedFor(s, sentTo)
 	}
 	return meets
 }

@@ -15,13 +15,14 @@ type outgoing struct {
 	missing int   // the length of a body that is only in the log, and not in msg
 
 	// What the sender has requested.
-	producer broker.Producer
-	shared   *sharedKeys // set for a forwarded message, which may take several routes
-	tag      requestTag
-	note     *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
-	only     *mailbox   // if not nil, the only target; the rules do not apply
-	failed   uint32     // failed deliveries at another broker
-	kind     sendKind
+	producer  broker.Producer
+	shared    *sharedKeys     // set for a forwarded message, which may take several routes
+	fedBefore map[string]bool // the consumer queues that an earlier broker has fed; see send_fed.go
+	tag       requestTag
+	note      *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
+	only      *mailbox   // if not nil, the only target; the rules do not apply
+	failed    uint32     // failed deliveries at another broker
+	kind      sendKind
 
 	defaultMode bool // the route decides whether the message is persistent; see Producer.DefaultMode
 

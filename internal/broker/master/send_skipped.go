@@ -17,7 +17,7 @@ import (
 
 // A bridgeReach says which messages the last consumer of a bridge's subscription forwards.
 type bridgeReach struct {
-	target string          // the brokerName
+	target string          // the ID of the broker
 	mark   string          // the consumer's clusterMark
 	ttl    int             // negative: no limit
 	conn   context.Context // ends with the consumer's connection
@@ -26,8 +26,8 @@ type bridgeReach struct {
 // noteBridge records the reach of a new consumer. The name alone is not enough, because a subscription with a backlog
 // keeps it when the TTL is raised. The consumer alone is not enough, because any client can claim to be a bridge.
 func (b *mailbox) noteBridge(c *localConn) {
-	target := message.LastBroker(c.Info().Via) // the client id names it too, even if the mark is missing or outdated
-	if !b.ofBridge() || c.clusterMark == "" || !strings.Contains(b.durable.Client, "_"+target+"_inbound") {
+	target := c.neighbour // the client id names it too, even if the mark is missing or outdated
+	if !b.ofBridge() || c.clusterMark == "" || !strings.Contains(b.durable.Client, "_"+broker.NameOf(target)+"_inbound") {
 		b.bridgeReach.Store(nil)
 		return
 	}
@@ -70,12 +70,12 @@ func (b *mailbox) skips(path []string, from *localConn) bool {
 		return false
 	}
 	if reach := b.bridgeReach.Load(); reach != nil {
-		if slices.Contains(path, reach.target) {
+		if broker.MayHavePassed(path, reach.target) {
 			return true
 		}
 		return exceedsTTL(path, reach.ttl) && (reach.conn.Err() == nil || b.bounded(true))
 	}
-	return from.marks(b) && slices.Contains(path, message.LastBroker(from.Info().Via))
+	return from.marks(b) && broker.MayHavePassed(path, from.neighbour)
 }
 
 // omitSkipped removes the subscriptions that would skip a forwarded message from its targets.
@@ -105,7 +105,7 @@ func (c *localConn) warnIfNamesake(b *mailbox, path []string) {
 	if !otherCluster || exceedsTTL(path, reach.ttl) {
 		return
 	}
-	if name := message.LastBroker(c.Info().Via); name == reach.target && c.master.host.ShouldLog("namesakes") {
+	if name := broker.NameOf(c.neighbour); broker.MayBeSame(c.neighbour, reach.target) && c.master.host.ShouldLog("namesakes") {
 		c.master.cfg.Logger.Warn("A bridge skips messages because their sender has the brokerName of its target: give each broker its own name, "+
 			"or delete the subscription if its cluster no longer exists", "broker", broker.Clip(name), "remote", c.Info().Remote, "subscription", broker.Clip(b.name))
 	}

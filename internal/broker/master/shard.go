@@ -376,9 +376,7 @@ func (s *shard) releaseHandled() {
 // act runs one machine: it expires, trims and dispatches messages, and sets the next alarm.
 func (s *shard) act(box *mailbox, now int64) {
 	m := box.machine
-	if box.policy().Replay {
-		box.replay(now)
-	}
+	box.replay(now)
 	if box.held.until != 0 && now >= box.held.until {
 		s.releaseHeld(box)
 	}
@@ -399,7 +397,7 @@ func (s *shard) act(box *mailbox, now int64) {
 	if len(box.pulls) > 0 {
 		s.checkPulls(box, now)
 	}
-	s.alarms.at(box, queue.Earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt(now)))
+	s.alarms.at(box, queue.Earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt()))
 }
 
 // fireAlarms marks the mailboxes whose alarms are due.

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/message/selector"
 )
 
-// adjacentBroker returns the name of the network broker that created the subscription, or "" for a
+// adjacentBroker returns the ID of the network broker that created the subscription, or "" for a
 // local consumer.
 func adjacentBroker(s *broker.Spec) string { return message.LastBroker(s.Via) }
 

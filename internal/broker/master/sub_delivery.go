@@ -101,7 +101,13 @@ func (d *delivery) Written() {
 // address gives d.Message the headers of its copy. Migrations route by these headers, so they
 // always see the queue.
 func (d *delivery) address(ms *master) {
-	d.Message = withoutRecordedTopics(d.Message)
+	stored := d.Message
+	d.Message = withoutRecordedTopics(stored)
+	if d.Destination.Kind == message.Topic && d.sub().conn.negotiated {
+		if record := textProperty(stored, message.FedProperty); record != "" {
+			d.Message = ms.withFedQueues(d.Message, record)
+		}
+	}
 	if d.Destination != d.Message.Destination {
 		d.Message, d.AsSent = ms.router.addressed(d.Destination, d.Message, !d.sub().conn.isTool())
 	}

@@ -78,7 +78,7 @@ func identifier(m *message.Message, name string) any {
 		}
 	}
 	v, _ := m.Property(name)
-	if s, ok := v.(string); ok && (len(s) > maxSelected || name == message.ReachedProperty) {
+	if s, ok := v.(string); ok && (len(s) > maxSelected || name == message.ReachedProperty || name == message.FedProperty) {
 		return nil
 	}
 	return v

@@ -200,7 +200,8 @@ func (c *selectorCache) consumerAdded(l *source) {
 	}
 	cfg, sel := &c.master.cfg.SelectorCache, l.sub.selector
 	text := sel.String()
-	own := withoutHopFilters(text)
+	// A cached selector keeps its hop filters, or the queue would receive copies that the bridge cannot forward.
+	own := broker.WithoutHopFilters(text)
 	cache := cfg.Enabled && !(cfg.IgnoreWildcards && hasLikeWildcard(own))
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -217,7 +218,7 @@ func (c *selectorCache) consumerAdded(l *source) {
 	if single && own != "" && l.isNamed() {
 		for other, k := range q.byText {
 			if k.cached {
-				other = withoutHopFilters(other)
+				other = broker.WithoutHopFilters(other)
 				k.cached = other == "" || other == own
 			}
 		}
@@ -242,23 +243,6 @@ func (c *selectorCache) consumerAdded(l *source) {
 	c.updateLocked(q)
 }
 
-var addedHopFilter = regexp.MustCompile(`\) AND \((` + message.BrokerPath + ` IS NULL|TRUE\)|FALSE\))`)
-
-// withoutHopFilters returns the application's part of a selector, which each bridge on a route extends to
-// "(selector) AND (filter)". The result decides only which selectors are cached and replaced. A cached selector keeps its
-// filters, because the queue would otherwise receive copies that the bridge cannot forward.
-func withoutHopFilters(text string) string {
-	if filters := addedHopFilter.FindAllStringIndex(text, -1); filters != nil {
-		if prefixes, own, ok := strings.Cut(text[:filters[0][0]], strings.Repeat("(", len(filters))); ok {
-			text = prefixes + own
-		}
-	}
-	if text == "TRUE" || text == "FALSE" || strings.HasPrefix(text, message.BrokerPath+" IS NULL") {
-		return ""
-	}
-	return strings.TrimSpace(text) // a line break precedes the filters if the selector ends with a comment
-}
-
 // isNamed reports whether the subscription names the source's queue, and does not merely match it.
 func (l *source) isNamed() bool {
 	all, _ := l.sub.spec.Destination.Split() // Subscribe has reported the error
@@ -281,7 +265,7 @@ func (c *selectorCache) consumerRemoved(l *source) {
 		k.graceEnd = time.Now().Add(selectorGrace)
 	case c.master.cfg.SelectorCache.SingleSelector && l.sub.selector == nil:
 		for _, other := range q.byText { // as in ActiveMQ, drop the match-all selector if a real selector is cached
-			k.cached = k.cached && (!other.cached || withoutHopFilters(other.selector.String()) == "")
+			k.cached = k.cached && (!other.cached || broker.WithoutHopFilters(other.selector.String()) == "")
 		}
 	}
 	c.updateLocked(q)
@@ -414,7 +398,7 @@ func (c *selectorCache) describe(d message.Destination, reader *localConn) strin
 	texts := []string{}
 	if q := c.queues[box.id]; q != nil {
 		for text := range q.byText {
-			texts = append(texts, cmp.Or(withoutHopFilters(text), matchAllSelector))
+			texts = append(texts, cmp.Or(broker.WithoutHopFilters(text), matchAllSelector))
 		}
 	}
 	if len(texts) == 0 && c.master.cfg.SelectorCache.Enabled {

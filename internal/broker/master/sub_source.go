@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // A source connects a subscription to one mailbox from which it consumes. Most subscriptions have
@@ -17,11 +16,10 @@ type source struct {
 	consumer *queue.Consumer
 	closed   atomic.Bool // the source has ended, but may still be in lists
 	added    bool        // the consumer was added to the machine; only the shard uses it
-	replays  bool        // the replay selector applies instead of the normal one; only the shard uses it
 	aborted  bool        // see abortAtOverrun; only the shard uses it
 	declined *declined   // nil until the consumer declines a message; only the shard uses it
 
-	nearer []*selector.Selector // the replay selectors of the bridges with a shorter route; only the shard uses it
+	route routeSelection // only the shard uses it
 }
 
 // newSource creates a source for a mailbox.
@@ -60,6 +58,7 @@ func (s *subscription) attach(l *source) bool {
 		l.consumer.Exclusive, l.consumer.Priority = l.rank() // on the shard, so that no reload is missed
 		l.box.open().Add(l.consumer)
 		l.added = true
+		l.box.noteConsumer(l)
 		if s.conn.isPermittedMigration() { // it would take a delayed dispatch for an empty queue
 			l.box.machine.RestoreStarted()
 		}
@@ -121,6 +120,7 @@ func (l *source) detach(why queue.Reason) {
 		if box.machine != nil {
 			box.machine.Leave(l.consumer, why)
 			box.shard.releaseHeld(box)
+			box.reviewReplay()
 		}
 	}})
 	// The shard handles the event above before the next consumer's attach event, so the

@@ -62,7 +62,7 @@ func (t *topic) alreadyForwarded(l *source) bool {
 	to := adjacentBroker(&l.sub.spec)
 	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
 		first := o.sub
-		sameDemand := adjacentBroker(&first.spec) == to && first.spec.Selector == l.sub.spec.Selector
+		sameDemand := broker.MayBeSame(adjacentBroker(&first.spec), to) && first.spec.Selector == l.sub.spec.Selector
 		if !sameDemand || first.conn.is(l.sub.conn) || !wildcard.Permits(first.spec.Queues, t.dest.Name) {
 			return false
 		}

@@ -302,8 +302,8 @@ func recordedTopics(m *message.Message) (list string, ok bool) {
 
 // withoutRecordedTopics returns m as clients and operators see it.
 func withoutRecordedTopics(m *message.Message) *message.Message {
-	if !reachedOnlyNamed(m) { // the mark alone is invisible, and not worth a copy
-		m = withoutReached(m)
+	if m = withoutFed(m); !reachedOnlyNamed(m) { // the mark alone is invisible, and not worth a copy
+		m = withoutTopics(m)
 	}
 	if _, ok := recordedTopics(m); ok {
 		return m.Without(broker.PropRetain)

@@ -58,6 +58,17 @@ func (u *formatUpgrade) raiseLater() {
 	}
 	ms.cfg.Logger.Info("All nodes are upgraded, and none can return to the previous release", "formatLevel", store.FormatLevel)
 	ms.marks.beginLater()
+	u.renegotiateBridges()
+}
+
+// renegotiateBridges makes the bridges between Quorate clusters log in again, because this cluster states its lineage
+// only from store.FormatLevel on.
+func (u *formatUpgrade) renegotiateBridges() {
+	for _, c := range u.master.conns.list() {
+		if c.clusterMark != "" && !c.negotiated {
+			c.Fail(broker.Errorf(broker.KindUnknown, "reconnect", "the cluster is upgraded, so its bridges log in again"))
+		}
+	}
 }
 
 // beginLater begins the marks in the middle of a term. A dispatch that has not seen the new level can deliver only

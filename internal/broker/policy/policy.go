@@ -8,6 +8,7 @@
 package policy
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -29,8 +30,8 @@ type Policy struct {
 	UseConsumerPriority     bool          `attr:"useConsumerPriority"`
 
 	// Consumers at other brokers of a network.
-	Replay      bool          `attr:"replayWhenNoConsumers"` // while there is no local consumer, messages may return to a broker that they have passed through
-	ReplayDelay time.Duration `attr:"replayDelay"`           // time from the close of the last local consumer to the replay
+	Replay      Replay        `attr:"replayWhenNoConsumers"`
+	ReplayDelay time.Duration `attr:"replayDelay"` // time from the close of a consumer to the replay of the messages that it selects
 
 	// Order.
 	Prioritized bool `attr:"prioritizedMessages"` // deliver higher priorities first; otherwise in order of arrival
@@ -90,6 +91,24 @@ func (p *Policy) MemoryLimit() int {
 		return math.MaxInt
 	}
 	return p.PendingBytes
+}
+
+// Replay determines where a message that no local consumer selects may return to.
+type Replay string
+
+// The choices of replayWhenNoConsumers.
+const (
+	ReplayNever      Replay = "false"
+	ReplayNegotiated Replay = ""     // to the Quorate clusters that are known by their lineage
+	ReplayAlways     Replay = "true" // to any broker
+)
+
+// String returns the value that operators see.
+func (r Replay) String() string { return cmp.Or(string(r), "negotiated") }
+
+// Reaches reports whether messages may return to a broker.
+func (r Replay) Reaches(negotiated bool) bool {
+	return r == ReplayAlways || r == ReplayNegotiated && negotiated
 }
 
 // Overflow determines what happens when a message is sent to a full queue.

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"hash/fnv"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,12 +107,13 @@ func (x *Message) ShowIdentity() error {
 // a resend. Only Quorate brokers exchange the record. It uses the field Cluster, which earlier
 // releases ignore.
 func (x *Message) SetOrigin(key, destination, route string) {
-	x.Cluster = []*BrokerID{{Value: key}, {Value: destination}, {Value: route}, {Value: x.Sender()}}
+	fed := x.Cluster[min(len(x.Cluster), originFields):]
+	x.Cluster = append([]*BrokerID{{Value: key}, {Value: destination}, {Value: route}, {Value: x.Sender()}}, fed...)
 }
 
 // SetSender adds a digest of the user who chose the message's ID to the record of SetOrigin.
 func (x *Message) SetSender(sender string) {
-	if len(x.Cluster) != originFields {
+	if len(x.Cluster) < originFields {
 		x.SetOrigin("", "", "")
 	}
 	x.Cluster[3] = &BrokerID{Value: sender}
@@ -119,7 +121,7 @@ func (x *Message) SetSender(sender string) {
 
 // Sender returns the value that SetSender has recorded, or "".
 func (x *Message) Sender() string {
-	if len(x.Cluster) != originFields || x.Cluster[3] == nil {
+	if len(x.Cluster) < originFields || x.Cluster[3] == nil {
 		return ""
 	}
 	return x.Cluster[3].Value
@@ -129,7 +131,7 @@ const originFields = 4
 
 // Origin returns the values that SetOrigin has recorded. id is nil if there is no record.
 func (x *Message) Origin() (id *MessageID, destination, route string) {
-	if len(x.Cluster) != originFields || slices.Contains(x.Cluster, nil) || x.Cluster[0].Value == "" {
+	if len(x.Cluster) < originFields || slices.Contains(x.Cluster, nil) || x.Cluster[0].Value == "" {
 		return nil, "", ""
 	}
 	key := x.Cluster[0].Value
@@ -138,4 +140,29 @@ func (x *Message) Origin() (id *MessageID, destination, route string) {
 		producer.ConnectionID = key
 	}
 	return &MessageID{TextView: key, ProducerID: &producer, ProducerSequenceID: sequence}, x.Cluster[1].Value, x.Cluster[2].Value
+}
+
+// SetFedQueues adds the consumer queues that a topic's message has fed to the record of SetOrigin. It omits those that
+// exceed the limits of OpenWire. Release 0.4 ignores a record with queues.
+func (x *Message) SetFedQueues(names []string) {
+	const maxName, maxNames = math.MaxInt16 / 3, math.MaxInt16 - originFields // the encoding can triple a byte
+	if len(x.Cluster) < originFields {
+		x.SetOrigin("", "", "")
+	}
+	x.Cluster = slices.Clip(x.Cluster[:originFields])
+	for _, name := range names[:min(len(names), maxNames)] {
+		if len(name) < maxName {
+			x.Cluster = append(x.Cluster, &BrokerID{Value: name})
+		}
+	}
+}
+
+// FedQueues returns the names that SetFedQueues has recorded.
+func (x *Message) FedQueues() (names []string) {
+	for _, queue := range x.Cluster[min(len(x.Cluster), originFields):] {
+		if queue != nil {
+			names = append(names, queue.Value)
+		}
+	}
+	return names
 }

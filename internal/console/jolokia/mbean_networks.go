@@ -49,7 +49,7 @@ var networkClass = class{java: "org.apache.activemq.broker.jmx.NetworkConnectorV
 		return "*****"
 	}),
 	attrOf("BridgeTempDestinations", kindBool, "Whether temporary destinations are bridged.", func(n *config.Network) any { return n.Temporary }),
-	attrOf("ConduitSubscriptions", kindBool, "Whether all remote consumers of a destination count as one consumer.", func(n *config.Network) any { return n.Conduit }),
+	attrOf("ConduitSubscriptions", kindBool, "Whether all remote consumers of a destination count as one consumer.", func(n *config.Network) any { return n.Conduit != config.ConduitNone }),
 	attrOf("DecreaseNetworkConsumerPriority", kindBool, "Whether local consumers have priority over remote consumers.", func(n *config.Network) any { return n.LowPriority }),
 	attrOf("DispatchAsync", kindBool, "Always true.", func(*config.Network) any { return true }),
 	attrOf("DynamicOnly", kindBool, "Whether a durable subscription is bridged only after its consumer connects.", func(n *config.Network) any { return n.DynamicOnly }),

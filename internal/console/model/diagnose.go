@@ -255,7 +255,7 @@ func (q *diagnosis) checkSelectors() {
 	remedy := "start a consumer whose selector matches the messages, or move them"
 	forwarded := slices.ContainsFunc(q.undelivered, func(s master.Seen) bool { return s.Identifier(message.BrokerPath) != nil })
 	if forwarded && slices.ContainsFunc(all, func(s string) bool { return strings.Contains(s, message.BrokerPath) }) {
-		remedy = "a bridge forwards no message back or beyond its messageTTL: raise that, set replayWhenNoConsumers, or consume the messages here"
+		remedy = "a bridge may not forward the messages again: raise its messageTTL, set replayWhenNoConsumers=true, or consume the messages here"
 	}
 	q.addReason("selector", remedy, all, "no consumer's selector matches any of the first %d messages", len(q.undelivered))
 }

@@ -325,7 +325,7 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 	}
 	m.Body = body
 	to, topics := m.Destination, recordedTopics(m)
-	m = m.Without(message.ReachedProperty)
+	m = m.Without(message.ReachedProperty).Without(message.FedProperty)
 	switch q := p.queue; {
 	case q == nil:
 	case q.Subscription == nil:

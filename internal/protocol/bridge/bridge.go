@@ -48,6 +48,7 @@ type Terms struct {
 	MessageTTL, ConsumerTTL    int // maximum number of hops; -1 means unlimited
 	Prefetch                   int
 	Conduit, ConduitQueue      bool
+	IgnoreSelectors            bool // with Conduit, the consumers of a queue share a subscription even if their selectors differ
 	DynamicOnly, StaticOnly    bool
 	Temporary                  bool
 	Priority                   int // priority of network subscriptions, if LowPriority is set
@@ -74,7 +75,7 @@ type Durable struct {
 
 // Near describes the local broker to its bridges.
 type Near struct {
-	Name    string // broker name, which also identifies it to other brokers
+	Name    string // broker name
 	Cluster string // distinguishes clusters with the same name, and survives failovers and recoveries; may be empty
 	URL     string
 	Dial    func() net.Conn  // opens an in-process connection to the broker
@@ -84,9 +85,13 @@ type Near struct {
 	// Connectors holds the names of all connectors that will be passed to Connect. Durable
 	// subscriptions that were created by a connector with any other name are drained and deleted.
 	Connectors []string
+	// Lineage, if set, returns the Lineage and the Recovery of this broker's broker.Neighbour. The connections of Dial
+	// state the same values.
+	Lineage func() (lineage, recovery string)
 	// Ordinary and Exclusive, if set, are IsOrdinaryQueue and IsExclusiveQueue of broker.Broker. The other broker is
 	// expected to treat the queue alike.
-	Ordinary, Exclusive func(queue string) bool
+	Ordinary  func(queue string, negotiated bool) bool
+	Exclusive func(queue string) bool
 	// FetchesReplies, if set, is that method of broker.Broker.
 	FetchesReplies func(brokerID string, d message.Destination) bool
 	// Started, if set, is called when a bridge has connected to a broker. The bridge calls stopped when it ends.
@@ -192,6 +197,7 @@ type State struct {
 	Forwarded uint64 // messages that the remote broker has confirmed
 	Fetched   uint64 // messages received from the remote broker, if Duplex is set
 	UnderWay  int    // messages in flight, not yet confirmed
+	Blocked   bool   // the bridge is connected, but waits to retry a subscription or a message
 	Trouble   string // why the bridge is disconnected or cannot forward some messages
 }
 
@@ -222,7 +228,7 @@ func (b *Bridge) State() State {
 	s.Trouble = cmp.Or(s.Trouble, b.mu.leftovers)
 	for i, f := range b.mu.flows {
 		n, waiting, problem := f.progress()
-		s.UnderWay += waiting
+		s.UnderWay, s.Blocked = s.UnderWay+waiting, s.Blocked || f.isBlocked()
 		if problem != "" {
 			s.Trouble = problem
 		}

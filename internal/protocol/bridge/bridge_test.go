@@ -414,28 +414,30 @@ func TestSilentBroker(t *testing.T) {
 // A remote broker with the same name is refused, and the status gives the reason.
 func TestSameName(t *testing.T) {
 	t.Parallel()
-	near, other := start(t, "same"), start(t, "same")
-	near.connect(other)
-	near.await("the reason", func() bool { return near.network.Bridges()[0].Trouble == errSelf.Error() })
+	near, alone := start(t, "same"), start(t, "alone")
+	near.connect(startOld(t, "same"))
+	near.awaitTrouble(errSameName.Error())
+	alone.connect(alone)
+	alone.awaitTrouble(errSelf.Error())
 }
 
 func TestTwoRemoteBrokersWithOneName(t *testing.T) {
 	t.Parallel()
 	for _, second := range []string{"NC", "other"} {
 		hub := start(t, "hub")
-		hub.connect(start(t, "same"))
+		hub.connect(startOld(t, "same"))
 		hub.await("the first bridge", func() bool { return hub.network.Bridges()[0].Connected })
 		hub.connect(start(t, "same"), func(t *Terms) { t.Name = second })
 		hub.await("the reason", func() bool { return strings.Contains(hub.network.Bridges()[1].Trouble, "its own name") })
 	}
 }
 
-// A hub would take the messages of one neighbour for an echo to the other, whichever broker has the connectors.
+// Without their lineages, a hub would take the messages of one neighbour for an echo to the other, whichever broker has the connectors.
 func TestNeighboursWithOneName(t *testing.T) {
 	t.Parallel()
 	for _, hops := range []int{1, 2} {
 		for _, fromHub := range []bool{false, true} {
-			hub, first, second := start(t, "hub"), start(t, "same"), start(t, "same")
+			hub, first, second := start(t, "hub"), start(t, "same"), startOld(t, "same")
 			first.connect(hub)
 			first.await("the first bridge", func() bool { return first.network.Bridges()[0].Connected })
 			from, to := second, hub

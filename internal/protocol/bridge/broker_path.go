@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -54,8 +55,9 @@ func (t *table) hides(d *demand, info *wire.ConsumerInfo) bool {
 // within reports whether a TTL allows one more hop after a path. A negative TTL is unlimited.
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
 
+// contains reports whether a path may have passed the broker with an ID.
 func contains(path []*wire.BrokerID, id string) bool {
-	return slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && b.Value == id })
+	return slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && broker.MayBeSame(b.Value, id) })
 }
 
 // mergePaths returns one broker path for several consumers. It has the length of the shortest path, and names only the brokers

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/logging"
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -188,8 +189,8 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.brokerInfo(),
 		Budget: b.near.Budget, Stage: budget.Fetch,
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
-	queues := t.queuesProperty()
-	far.Broker.NetworkProperties += t.clusterProperties(b.near.Cluster)
+	queues, here := t.queuesProperty(), b.near.neighbour()
+	far.Broker.NetworkProperties += t.clusterProperties(b.near.Cluster, here)
 	if inward && f.fromClient == "" {
 		far.Broker.NetworkProperties += "quorateDuplex=true\n" + queues
 	}
@@ -203,16 +204,20 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		return fmt.Errorf("%s: %w", address, err)
 	}
 	remote := f.remote.Broker()
-	if remote.BrokerID == nil || remote.BrokerID.Value == b.near.Name {
-		f.remote.Break(errSelf)
-		return errSelf
+	there := neighbourOf(remote)
+	if f.negotiated = here.Lineage != "" && there.Lineage != ""; !f.negotiated {
+		there.Lineage = ""
 	}
-	if err := b.near.registry.occupy(b, remote); err != nil {
+	identified, err := withAgreedID(remote, here, there)
+	if err == nil {
+		err = b.near.registry.occupy(b, identified)
+	}
+	if err != nil {
 		f.remote.Break(err)
 		return err
 	}
 	near := peer.Options{Handle: f.handler(inward), Inactivity: -1, Budget: b.near.Budget, Stage: budget.Forward,
-		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues + t.clusterProperties(clusterOf(remote))},
+		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues + t.clusterProperties(clusterOf(remote), there)},
 		Login:  wire.ConnectionInfo{UserName: t.User, Password: t.Password}}
 	near.Login.ClientID, _ = f.clientIDs(remote.BrokerName)
 	local, err := peer.Open(ctx, b.near.Dial(), near)
@@ -225,10 +230,45 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	return nil
 }
 
-// clusterProperties returns the network properties with which a broker detects two neighbours of the same name, and the
-// messages that the bridge would skip.
-func (t *Terms) clusterProperties(cluster string) string {
+// neighbour describes this broker at the time of a login.
+func (n *Near) neighbour() broker.Neighbour {
+	self := broker.Neighbour{Name: n.Name}
+	if n.Lineage != nil {
+		self.Lineage, self.Recovery = n.Lineage()
+	}
+	return self
+}
+
+func neighbourOf(info *wire.BrokerInfo) broker.Neighbour {
+	return broker.Neighbour{Name: info.BrokerName, Lineage: networkProperty(info, "quorateLineage="), Recovery: networkProperty(info, "quorateRecovery=")}
+}
+
+// withAgreedID returns the description of the remote broker with the ID that it has on this bridge. there has a lineage
+// only if here has one too.
+func withAgreedID(remote *wire.BrokerInfo, here, there broker.Neighbour) (*wire.BrokerInfo, error) {
+	switch {
+	case there.Lineage != "" && there.IDFor(here) == here.IDFor(there):
+		return nil, errSelf
+	case there.Lineage != "":
+		identified := *remote
+		identified.BrokerID = &wire.BrokerID{Value: there.IDFor(here)}
+		return &identified, nil
+	case remote.BrokerID == nil || remote.BrokerID.Value == here.Name:
+		return nil, errSameName
+	}
+	return remote, nil
+}
+
+// clusterProperties returns the network properties that describe the broker behind a bridge, and the messages that the
+// bridge would skip.
+func (t *Terms) clusterProperties(cluster string, behind broker.Neighbour) string {
 	text := "quorateCluster=" + cluster + "\nquorateMessageTTL=" + strconv.Itoa(t.MessageTTL) + "\n"
+	if behind.Lineage != "" {
+		text += "quorateLineage=" + behind.Lineage + "\nquorateRecovery=" + behind.Recovery + "\n"
+	}
+	if t.IgnoreSelectors {
+		text += "quorateIgnoresSelectors=true\n"
+	}
 	if t.MessageTTL != 1 || t.ConsumerTTL != 1 {
 		text += "quorateRelays=true\n"
 	}
@@ -260,8 +300,10 @@ func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Optio
 	return err
 }
 
-// errSelf is returned if the remote broker has the same identity as this broker.
-var errSelf = errors.New("the remote broker has the same brokerName as this broker: check that the URI does not point to this broker, or rename one of them")
+var (
+	errSelf     = errors.New("the URI leads to this cluster, or to a copy of its data directory")
+	errSameName = errors.New("the remote broker has the same brokerName as this broker, and one of them is known only by its name: finish the upgrade of both, or rename one of them")
+)
 
 // An occupation is the broker that a bridge is or was last connected to.
 type occupation struct {
@@ -274,7 +316,8 @@ type occupation struct {
 func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last, ok := r.remotes[b]; ok && last.BrokerName == remote.BrokerName && *last.BrokerID != *remote.BrokerID {
+	last, known := r.remotes[b]
+	if sameActiveMQ := known && last.BrokerName == remote.BrokerName && clusterOf(remote) == ""; sameActiveMQ && !broker.MayBeSame(last.BrokerID.Value, remote.BrokerID.Value) {
 		// Broker paths cannot hold the name instead, because the bridges of other ActiveMQ brokers look for the ID.
 		b.near.Logger.Warn("ActiveMQ has a new id, so its earlier messages can echo back to it or miss a replay: set brokerId on its <broker>",
 			"connector", b.terms.Name, "broker", remote.BrokerName)
@@ -285,11 +328,15 @@ func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 		// A broker without a cluster may be the slave that has replaced the other.
 		theirs, ours := clusterOf(other.BrokerInfo), clusterOf(remote)
 		twoClusters := theirs != ours && theirs != "" && ours != ""
-		sharesID := twoClusters && *other.BrokerID == *remote.BrokerID
+		sameID := broker.MayBeSame(other.BrokerID.Value, remote.BrokerID.Value)
+		toldApart := !sameID && broker.HasLineage(other.BrokerID.Value) && broker.HasLineage(remote.BrokerID.Value)
+		// A restored copy takes the place of its original, and gets its backlog.
+		isCopy := sameID && neighbourOf(other.BrokerInfo).Recovery != neighbourOf(remote).Recovery
+		competes := !other.vacated && (sameClient && !toldApart || isCopy)
 		switch {
 		case sameClient && other.BrokerName != remote.BrokerName:
 			return fmt.Errorf("this bridge would have the same client id as the bridge of the connector %s to the broker %q: rename one of the connectors", o.terms.Name, other.BrokerName)
-		case sameClient && !other.vacated, sharesID:
+		case competes, twoClusters && sameID:
 			return fmt.Errorf("the broker at %s has the brokerName %q too: give the broker of this bridge its own name", o.far.URL, remote.BrokerName)
 		}
 	}

@@ -2,8 +2,11 @@ package bridge
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
@@ -67,7 +70,7 @@ func (t *table) sharesQueue(d *demand, info *wire.ConsumerInfo, dest wire.Destin
 		return false
 	case d.relaysPlaceholder(), isPlaceholder(info): // a placeholder takes no messages
 		return false
-	case !t.fetchesFor(d, info, dest):
+	case !t.fetchesFor(d, info, dest), !t.selectsFor(d, info):
 		return false
 	case d.proxy() || info.NetworkSubscription:
 		// The subscriptions of other bridges share only with conduitNetworkQueueSubscriptions. In a ring, static
@@ -90,9 +93,38 @@ func (t *table) fetchesFor(d *demand, info *wire.ConsumerInfo, dest wire.Destina
 	return !d.static && wildcard.Permits(filter, dest.Name) // the filter omits nothing that the consumer could read
 }
 
+// selectsFor reports whether the selector of a queue's demand suits a consumer.
+func (t *table) selectsFor(d *demand, info *wire.ConsumerInfo) bool {
+	if d.info.Selector == t.selectorOf(info) {
+		return true
+	}
+	// A static subscription is never narrowed, so it would replay the messages that its consumers do not select.
+	return d.info.Selector == "" && !(d.static && t.negotiated)
+}
+
+// selectorOf returns the selector with which the flow subscribes for the consumer of a queue.
+func (t *table) selectorOf(info *wire.ConsumerInfo) string {
+	switch {
+	case !t.terms.Conduit:
+		return info.Selector
+	case t.terms.IgnoreSelectors:
+		return ""
+	}
+	text := strings.TrimSpace(info.Selector)
+	if info.NetworkSubscription {
+		text = broker.WithoutHopFilters(text)
+	}
+	if t.foreignTarget {
+		if _, err := selector.Parse(text); err != nil { // only ActiveMQ can apply it, such as one with XPATH
+			return ""
+		}
+	}
+	return text
+}
+
 // isOrdinaryQueue reports whether a name has no wildcard and passes Near.Ordinary.
 func (t *table) isOrdinaryQueue(name string) bool {
-	return !hasWildcardChar(name) && t.ordinary != nil && t.ordinary(name)
+	return !hasWildcardChar(name) && t.ordinary != nil && t.ordinary(name, t.negotiated)
 }
 
 // filterOf returns the queue filter that applies to one destination of a consumer.
@@ -104,9 +136,9 @@ func filterOf(info *wire.ConsumerInfo, dest wire.Destination) string {
 }
 
 // fitsExactly reports whether a consumer with the destination of d needs the subscription as it is: with its queue filter,
-// its distance and its precedence. A queue's demand is replaced when its last such member leaves; see demand.tooWide.
+// its selector, its distance and its precedence. A queue's demand is replaced when its last such member leaves; see demand.tooWide.
 func (t *table) fitsExactly(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
-	sameFilter := filterOf(info, dest) == d.info.QueueFilter()
+	sameFilter := filterOf(info, dest) == d.info.QueueFilter() && t.selectorOf(info) == d.info.Selector
 	noFarther := len(info.BrokerPath) <= len(d.info.BrokerPath)
 	alike := isTopic(dest) || sameFilter && noFarther
 	switch {
@@ -149,8 +181,8 @@ func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable 
 	if hasWildcardChar(dest.Name) {
 		info.Exclusive = false // a wildcard can cover queues that the consumer may not read
 	}
-	if t.terms.Conduit {
-		info.Selector = "" // consumers with other selectors may join
+	if !isTopic(dest) {
+		info.Selector = t.selectorOf(consumer)
 	}
 	if durable {
 		info.SubscriptionName = t.freeName(dest)

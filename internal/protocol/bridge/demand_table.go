@@ -18,13 +18,14 @@ type table struct {
 	from          string // ID of the source broker
 	source        string // see flow.fromCluster
 	scoped        bool   // the source always lists its subscriptions, so their names can have a scope
+	negotiated    bool   // see flow.negotiated
 	passive       bool   // see flow.passive
 	foreignTarget bool   // the target broker is not Quorate
 	foreignSource bool   // the source broker is not Quorate
 	noDurables    bool   // the source broker has rejectDurableConsumers
 
 	serves       func(*wire.ConsumerInfo, message.Destination) bool // claims a consumer; false if another flow serves it
-	ordinary     func(queue string) bool                            // see Near.Ordinary
+	ordinary     func(queue string, negotiated bool) bool           // see Near.Ordinary
 	allExclusive func(queue string) bool                            // see Near.Exclusive
 
 	// The demands.

@@ -79,7 +79,7 @@ func TestDemand(t *testing.T) {
 		steps func(*scenario)
 		want  string
 	}{
-		"consumers share one":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a"},
+		"consumers share one":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a x=1") }, want: "queue://a"},
 		"a queue with a name":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a/=s") }, want: "queue://a"},
 		"one consumer remains": {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a"); s.removeConsumer(1) }, want: "queue://a"},
 		"distant consumer is announced twice": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) {
@@ -134,14 +134,14 @@ func TestDemand(t *testing.T) {
 			s.removeConsumer(1)
 		}, want: "queue://a.>"},
 		"static wildcard serves ordinary queues": {terms: func(t *Terms) { t.Static = []message.Destination{queue("a.>")} }, steps: func(s *scenario) {
-			s.table.ordinary = func(name string) bool { return name == "a.ordinary" }
+			s.table.ordinary = func(name string, _ bool) bool { return name == "a.ordinary" }
 			s.table.addStatic(0, queue("a.>"))
 			for i, name := range []string{"a.ordinary", "a.replayed", "a.*"} {
 				s.addConsumer(int64(i), "queue://"+name)
 			}
 		}, want: "queue://a.*, queue://a.>, queue://a.replayed"},
 		"reload ends an ordinary queue": {terms: func(t *Terms) { t.Static = []message.Destination{queue("a.>")} }, steps: func(s *scenario) {
-			s.table.ordinary = func(string) bool { return true }
+			s.table.ordinary = func(string, bool) bool { return true }
 			s.table.addStatic(0, queue("a.>"))
 			s.addConsumer(1, "queue://a.b")
 			s.table.ordinary = nil
@@ -162,6 +162,13 @@ func TestDemand(t *testing.T) {
 		"question mark at Quorate": {steps: func(s *scenario) { s.addConsumer(1, "queue://secret?.*") }, want: "queue://secret?.*"},
 		"composite closes":         {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b"); s.removeConsumer(1) }},
 		"no conduit":               {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a, queue://a x=1"},
+		"selectors": {steps: func(s *scenario) {
+			for i, selector := range []string{"x=1", "x=2", "x=1"} {
+				s.addConsumer(int64(i), "queue://a "+selector)
+			}
+		}, want: "queue://a x=1, queue://a x=2"},
+		"ignored selectors":                   {terms: func(t *Terms) { t.IgnoreSelectors = true }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a x=2") }, want: "queue://a"},
+		"selector that only ActiveMQ applies": {steps: func(s *scenario) { s.table.foreignTarget = true; s.addConsumer(1, "queue://a XPATH '/a'") }, want: "queue://a"},
 		"no conduit, topic": {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "topic://a x=1"); s.addConsumer(2, "topic://a") },
 			want: "topic://a"},
 		"durable subscriber remains": {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.removeConsumer(1) }, want: "topic://a=NC-DS_near_a"},

@@ -164,6 +164,9 @@ func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
 		return false
 	}
 	m := markOf(s.SubscriptionName, s.Destination.Name)
+	if forNamesake := t.negotiated && m.otherCluster(mark{cluster: t.source}); forNamesake {
+		return false
+	}
 	if owner == "" { // the subscription is named after the broker that fetches its messages
 		return s.SubscriptionName == durablePrefix+broker+m.String()+"_"+s.Destination.Name
 	}

@@ -92,13 +92,14 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 		waiting = append(waiting, l)
 		subject := "the subscriptions of client id " + l.client + " with " + foreign[l] + " in their names collect messages for "
 		switch {
+		case l.former == "" && l.inward && (!reports || out.hasSeenConnected(l.client, foreign[l])): // that cluster has its own bridge
 		case l.former == "":
 			problems = append(problems, subject+"another cluster with the same brokerName: connect only that cluster under this name, or delete them")
 		case !reports:
 		case !l.inward:
 			problems = append(problems, subject+fmt.Sprintf("the brokerName %q, and the other broker was renamed or is a copy of that broker: "+
 				"connect to that broker under that name until they are empty, which can repeat newer messages, or delete them", l.former))
-		case !out.hasSeenConnected(l.client):
+		case !out.hasSeenConnected(l.client, foreign[l]):
 			problems = append(problems, subject+fmt.Sprintf("the brokerName %q, and this broker was renamed or is a copy of that broker: "+
 				"run its duplex connector under that name until they are empty, which can repeat newer messages, or delete them at the other broker", l.former))
 		}
@@ -136,12 +137,13 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 	return waiting
 }
 
-// hasSeenConnected reports whether the target has announced a durable subscriber with a client ID during this connection.
-func (f *flow) hasSeenConnected(client string) bool {
+// hasSeenConnected reports whether the target has announced a durable subscriber with a client ID and a mark during this
+// connection.
+func (f *flow) hasSeenConnected(client, mark string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, info := range f.mu.demands.subscribers {
-		if info.ClientID == client && !isListed(info) {
+		if info.ClientID == client && strings.Contains(info.SubscriptionName, mark) && !isListed(info) {
 			return true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -154,11 +155,11 @@ func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (
 	}
 	for _, d := range n.Durable() {
 		m := markOf(d.Name, d.Topic)
-		connector, broker, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
+		connector, owner, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
 		if name := m.brokerName(clusterOf(info), d.Client); m.place != "" && name != "" && name != far {
 			add(leftover{client: d.Client, former: name}, m, d.Topic)
-		} else if ok && strings.HasPrefix(d.Name, durablePrefix+broker+"_") {
-			if broker != n.Name {
+		} else if ok && strings.HasPrefix(d.Name, durablePrefix+owner+"_") {
+			if owner != n.Name {
 				connector = ""
 			}
 			add(leftover{client: d.Client, far: far, connector: connector}, m, d.Topic)
@@ -223,13 +224,13 @@ func (t *Terms) forwardsPartOf(d message.Destination, inward bool) bool {
 // connectors returns the bridges that pass a test and may lead to the flow's remote broker. The result certain reports
 // whether one of them is known to lead there.
 func (f *flow) connectors(test func(*Terms) bool) (certain bool, possible []*Bridge) {
-	r, far := f.near.registry, f.remote.Broker().BrokerID
+	r, far := f.near.registry, f.remoteID
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, b := range r.bridges {
 		switch last, known := r.remotes[b]; {
 		case !test(b.terms):
-		case known && *last.BrokerID == *far, slices.Contains(b.far.Target.Addresses, f.address):
+		case known && broker.MayBeSame(last.BrokerID.Value, far.Value), slices.Contains(b.far.Target.Addresses, f.address):
 			certain, possible = true, append(possible, b)
 		case !known:
 			possible = append(possible, b)

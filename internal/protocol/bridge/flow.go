@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -32,7 +33,9 @@ type flow struct {
 	address       string // address of the remote broker
 	secure        bool   // the connection to that address uses TLS
 	from, to      *peer.Peer
-	remote, local *peer.Peer // aliases of from and to, by location
+	remote, local *peer.Peer     // aliases of from and to, by location
+	remoteID      *wire.BrokerID // fromID or toID
+	negotiated    bool           // the two IDs have lineages; see broker.Neighbour
 	fromID        *wire.BrokerID
 	toID          *wire.BrokerID
 	fromClient    string        // client ID at the source, which owns the durable subscriptions
@@ -67,6 +70,7 @@ type flow struct {
 		started        bool
 		watchAnswered  time.Time // when the target first answered the subscription to its advisories
 		watching       bool      // the target has accepted the subscription to its advisories
+		watchRefused   bool      // it has refused the last such request
 		advisedOnce    bool      // the target has sent an advisory
 		informed       bool      // the flow knows the target's subscribers, or needs none
 		replay         replay
@@ -111,12 +115,19 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark)
 	if f.from, f.to, f.fromClient = local, f.remote, nearClient; f.inward {
 		f.from, f.to, f.fromClient = f.remote, local, farClient
 	}
-	// Each broker has sent its ID. The ID of this broker is its name.
-	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
+	localID := local.Broker().BrokerID
+	f.remoteID = f.remote.Broker().BrokerID
+	if here, there := neighbourOf(local.Broker()), neighbourOf(f.remote.Broker()); f.negotiated {
+		localID, f.remoteID = &wire.BrokerID{Value: here.IDFor(there)}, &wire.BrokerID{Value: there.IDFor(here)}
+	}
+	if f.fromID, f.toID = localID, f.remoteID; f.inward {
+		f.fromID, f.toID = f.remoteID, localID
+	}
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
 	f.mu.demands.foreignTarget, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
 	f.mu.demands.scoped, f.mu.demands.passive, f.mu.demands.source = !f.inward || target.cluster != "", f.passive(), f.fromCluster
 	f.mu.demands.foreignSource, f.mu.demands.allExclusive = !isQuorate(f.from), f.near.Exclusive
+	f.mu.demands.negotiated = f.negotiated
 	f.dedup = f.near.dedups.join(f)
 	close(f.joined)
 }
@@ -160,7 +171,7 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		const refusal = "cannot subscribe to the consumer advisories: "
-		if lastDelay == 0 {
+		if f.mu.watchRefused = err != nil; lastDelay == 0 {
 			f.mu.watchAnswered = time.Now()
 		}
 		if err == nil {
@@ -375,6 +386,18 @@ func (f *flow) progress() (forwarded uint64, inFlight int, problem string) {
 	return f.mu.forwarded, f.mu.inFlight, f.mu.problem
 }
 
+// isBlocked reports whether the flow waits to retry a subscription or a message.
+func (f *flow) isBlocked() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for d := range f.mu.demands.each() {
+		if d.wanted() && (d.refused || d.paused) {
+			return true
+		}
+	}
+	return f.mu.watchRefused
+}
+
 // reportProblem records a problem for the status, and logs it unless it is a repetition.
 func (f *flow) reportProblem(text string) {
 	f.mu.Lock()
@@ -385,6 +408,6 @@ func (f *flow) reportProblem(text string) {
 func (f *flow) reportProblemLocked(text string) {
 	if f.mu.problem != text {
 		f.mu.problem = text
-		f.near.Logger.Warn("A network connector cannot forward some messages", "connector", f.terms.Name, "from", f.fromID.Value, "to", f.toID.Value, "error", text)
+		f.near.Logger.Warn("A network connector cannot forward some messages", "connector", f.terms.Name, "from", broker.NameOf(f.fromID.Value), "to", broker.NameOf(f.toID.Value), "error", text)
 	}
 }

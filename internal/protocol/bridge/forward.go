@@ -179,13 +179,22 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		if toList || mayBeDuplicate {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
-	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 && !deadLetterProperty.Match(in.Message.Properties) {
+	} else if f.mayFeedTwice(in.Message, *sent) {
 		f.warnOnce("A bridge forwards both a topic and a queue that the topic feeds, so exclude one of them",
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
 		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k,
 		follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
+}
+
+// mayFeedTwice reports whether a queue's message was sent to a topic that the flow forwards too, to a broker that does not
+// skip the queues that the source has fed. mu is held.
+func (f *flow) mayFeedTwice(m *wire.Message, sent wire.Destination) bool {
+	if f.negotiated || !isTopic(sent) {
+		return false
+	}
+	return len(f.mu.demands.covering(sent)) > 0 && !deadLetterProperty.Match(m.Properties)
 }
 
 // deadLetterProperty matches the encoded properties of a dead letter. ActiveMQ records no cause after a STOMP NACK.

@@ -37,12 +37,30 @@ type testBroker struct {
 	name     string
 	cluster  atomic.Pointer[string]
 	recovery atomic.Pointer[string]
+	old      atomic.Bool // the broker states no lineage, like release 0.4
 	address  string
 	network  *Network
 	inner    sync.WaitGroup
 }
 
 func start(t *testing.T, name string) *testBroker { return startSmall(t, name, 0, 0) }
+
+// startOld starts a broker that other brokers know only by its name.
+func startOld(t *testing.T, name string) *testBroker {
+	s := start(t, name)
+	s.old.Store(true)
+	return s
+}
+
+func (s *testBroker) lineage() (lineage, recovery string) {
+	if !s.old.Load() {
+		lineage = *s.cluster.Load()
+	}
+	return lineage, *cmp.Or(s.recovery.Load(), new(""))
+}
+
+// lastCluster numbers the IDs of the clusters.
+var lastCluster atomic.Int64
 
 // startSmall starts a broker with the given maximum frame size and message size in bytes. Zero
 // selects the default.
@@ -54,10 +72,12 @@ func startSmall(t *testing.T, name string, frame, body int) *testBroker {
 func startWith(t *testing.T, cfg master.Config, frame int) *testBroker {
 	t.Helper()
 	name := cfg.Name
+	cfg.Statistics.BrokerID = fmt.Sprint("cluster", lastCluster.Add(1))
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
-	s.cluster.Store(new(fmt.Sprintf("%p", s)))
+	s.cluster.Store(&cfg.Statistics.BrokerID)
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Recovery: *cmp.Or(s.recovery.Load(), new("")), MaxFrame: frame}) // the client sees the error
+		lineage, recovery := s.lineage()
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Lineage: lineage, Recovery: recovery, MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {
@@ -69,7 +89,7 @@ func startWith(t *testing.T, cfg master.Config, frame int) *testBroker {
 
 // resetNetwork replaces the network with an empty one, as a new master does.
 func (s *testBroker) resetNetwork() {
-	s.network = New(Near{Name: s.name, Cluster: *s.cluster.Load(), Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial, Started: s.Broker.AdviseBridge, Ordinary: s.Broker.IsOrdinaryQueue,
+	s.network = New(Near{Name: s.name, Cluster: *s.cluster.Load(), Lineage: s.lineage, Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial, Started: s.Broker.AdviseBridge, Ordinary: s.Broker.IsOrdinaryQueue,
 		Exclusive: s.Broker.IsExclusiveQueue, FetchesReplies: s.Broker.FetchesReplies, Budget: s.Broker.Budget()})
 }
 
@@ -78,7 +98,8 @@ func (s *testBroker) dial() net.Conn {
 	s.inner.Add(1)
 	s.Handle(far, func(_ context.Context, far net.Conn) {
 		defer s.inner.Done()
-		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Recovery: *cmp.Or(s.recovery.Load(), new(""))})
+		lineage, recovery := s.lineage()
+		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Lineage: lineage, Recovery: recovery})
 	})
 	return near
 }

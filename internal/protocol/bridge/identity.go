@@ -81,6 +81,7 @@ func (f *flow) identify(m *wire.Message, p *transfer) error {
 		m.Cluster = nil // ActiveMQ would pass the origin on to copies of the message
 	}
 	if !f.toActiveMQ() {
+		f.limitFedQueues(m)
 		if id, _, via := m.Origin(); id != nil && *p.dest != p.counted.dest { // the other topics of the list may follow
 			m.SetOrigin(id.TextView, destination(p.dest).String(), via)
 		}

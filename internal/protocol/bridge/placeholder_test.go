@@ -85,7 +85,7 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 		t.Run(fmt.Sprint("all exclusive ", allExclusive), func(t *testing.T) {
 			t.Parallel()
 			p := policy.Default()
-			p.AllExclusive, p.Replay, p.UseConsumerPriority = allExclusive, true, false
+			p.AllExclusive, p.Replay, p.UseConsumerPriority = allExclusive, policy.ReplayAlways, false
 			node := func(name string) *testBroker {
 				return startWith(t, master.Config{Name: name, Policies: policy.Set{Entries: []policy.Entry{{Pattern: "q", Policy: p}}}}, 0)
 			}

@@ -19,7 +19,7 @@ import (
 func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker {
 	t.Helper()
 	p := policy.Default()
-	p.Replay, p.ReplayDelay = true, delay
+	p.Replay, p.ReplayDelay = policy.ReplayAlways, delay
 	return startWith(t, master.Config{Name: name, Policies: policy.Set{Default: &policy.Entry{Policy: p}}}, 0)
 }
 
@@ -63,10 +63,17 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// Without replayWhenNoConsumers, a forwarded message does not return to its origin.
+// A forwarded message does not return with replayWhenNoConsumers="false", nor by default to a broker without a lineage.
 func TestNoReplay(t *testing.T) {
 	t.Parallel()
-	near, far := startWithReplay(t, "near", 0), start(t, "far")
+	p := policy.Default()
+	p.Replay = policy.ReplayNever
+	testNoReplay(t, start(t, "near"), startWith(t, master.Config{Name: "far", Policies: policy.Set{Default: &policy.Entry{Policy: p}}}, 0))
+	testNoReplay(t, startOld(t, "near"), start(t, "far"))
+	testNoReplay(t, start(t, "near"), startOld(t, "far"))
+}
+
+func testNoReplay(t *testing.T, near, far *testBroker) {
 	near.connect(far, duplex)
 	here, there := near.client(), far.client()
 	near.send(here, "/queue/q", numbers(1, 5)...)
@@ -132,7 +139,7 @@ func TestReplayToAnExclusiveConsumer(t *testing.T) {
 func TestSharedRouteEndsWithItsExclusiveConsumer(t *testing.T) {
 	t.Parallel()
 	for _, by := range []string{"consumer", "policy"} {
-		for _, replay := range []bool{false, true} {
+		for _, replay := range []policy.Replay{policy.ReplayNever, policy.ReplayNegotiated, policy.ReplayAlways} {
 			t.Run(fmt.Sprint(by, ", replay ", replay), func(t *testing.T) {
 				p := policy.Default()
 				p.Replay, p.AllExclusive = replay, by == "policy"

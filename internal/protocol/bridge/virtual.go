@@ -5,6 +5,7 @@ import (
 	"time"
 
 	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/message"
 )
 
 // noteVirtual records and adjusts a consumer of a virtual destination. That of a topic needs a durable subscription, because it
@@ -30,6 +31,23 @@ func (f *flow) noteVirtual(info *wire.ConsumerInfo) {
 	if t.reachable(info.BrokerPath) && !t.isVirtual(info) {
 		t.virtual[*info.ConsumerID] = append(t.virtual[*info.ConsumerID], *info.Destination)
 	}
+}
+
+// limitFedQueues keeps the consumer queues in the record of a topic's message that a connector forwards to the target. The
+// target skips those, because it gets their copies from the source's queues.
+func (f *flow) limitFedQueues(m *wire.Message) {
+	fed := m.FedQueues()
+	if len(fed) == 0 {
+		return
+	}
+	m.SetFedQueues(slices.DeleteFunc(fed, func(name string) bool {
+		forwards := func(t *Terms) bool { return t.forwards(message.Destination{Kind: message.Queue, Name: name}, f.inward) }
+		if forwards(f.terms) {
+			return false
+		}
+		byAnother, _ := f.connectors(forwards)
+		return !byAnother
+	}))
 }
 
 func (t *table) isVirtual(info *wire.ConsumerInfo) bool {

@@ -105,7 +105,7 @@ func TestVirtualTopicSurvivesAnOutage(t *testing.T) {
 
 func TestForwardingATopicAndItsQueueLogsAWarning(t *testing.T) {
 	t.Parallel()
-	near, far := start(t, "near"), start(t, "far")
+	near, far := start(t, "near"), startOld(t, "far")
 	var log strings.Builder
 	near.network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	there := far.client()
@@ -124,7 +124,7 @@ func TestForwardingATopicAndItsQueueLogsAWarning(t *testing.T) {
 
 func TestForwardingATopicAndItsDeadLettersLogsNoWarning(t *testing.T) {
 	t.Parallel()
-	near, far := start(t, "near"), start(t, "far")
+	near, far := start(t, "near"), startOld(t, "far")
 	var log strings.Builder
 	near.network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	there := far.client()
@@ -159,7 +159,7 @@ func TestSecondCopyInAConsumerQueueIsFlagged(t *testing.T) {
 	for _, c := range []struct{ topicFirst, persistent bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
-			near, far := start(t, "near"), start(t, "far")
+			near, far := startOld(t, "near"), start(t, "far")
 			both := []Connector{connector(far, static(queue(name))), connector(far, static(topic), func(t *Terms) { t.Name = "topics" })}
 			there := far.client()
 			sub := far.consume(there, client.Spec{Destination: "/queue/" + name})

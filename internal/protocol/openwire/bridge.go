@@ -39,17 +39,20 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 		return
 	}
 	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection
-	if info.BrokerID != nil && info.BrokerID.Value != broker.MigrationClient { // a migration needs neither the powers nor the grant of a bridge
-		c.remoteBrokerPath = formatPath([]*wire.BrokerID{info.BrokerID})
-	}
 	c.networkProperties = info.NetworkProperties
-	duplex := c.duplex
+	duplex, remote := c.duplex, broker.Neighbour{Name: info.BrokerName}
 	for line := range strings.Lines(info.NetworkProperties) { // package bridge sets these properties
 		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "="); {
 		case name == "quorateDuplex":
 			duplex = true
 		case name == "quorateCluster":
 			c.remoteCluster = value
+		case name == "quorateLineage":
+			remote.Lineage = value
+		case name == "quorateRecovery":
+			remote.Recovery = value
+		case name == "quorateIgnoresSelectors":
+			c.ignoresSelectors = true
 		case name == "quorateRelays":
 			c.remoteRelays = true
 		case name == "quorateMessageTTL":
@@ -60,6 +63,42 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 	}
 	if duplex {
 		c.duplexName, c.duplexURL = c.bridge, info.BrokerURL
+	}
+	c.agreeOnIDs(info.BrokerID, remote)
+}
+
+// agreeOnIDs sets the IDs of the two brokers. The bridge derives the same ones.
+func (c *connection) agreeOnIDs(stated *wire.BrokerID, remote broker.Neighbour) {
+	own := broker.Neighbour{Name: c.opt.BrokerName, Lineage: c.opt.Lineage, Recovery: c.opt.Recovery}
+	c.out.outgoing.negotiated = own.Lineage != "" && remote.Lineage != ""
+	switch {
+	case c.out.outgoing.negotiated:
+		c.pathID, c.remoteBrokerPath = own.IDFor(remote), message.FormatBrokerPath(remote.IDFor(own))
+	case stated != nil && stated.Value != broker.MigrationClient: // a migration needs neither the powers nor the grant of a bridge
+		c.remoteBrokerPath = message.FormatBrokerPath(broker.NameOf(stated.Value))
+	}
+}
+
+// ownID returns the ID of this broker in the paths of the connection.
+func (c *connection) ownID() string { return cmp.Or(c.pathID, c.opt.BrokerID) }
+
+// hideLineages removes the lineages from the paths in a message or an advisory, unless the client has negotiated them.
+func (o *outgoing) hideLineages(d wire.Data) {
+	if o.negotiated {
+		return
+	}
+	var path []*wire.BrokerID
+	switch d := d.(type) {
+	case *wire.Message:
+		path = d.BrokerPath
+		o.hideLineages(d.DataStructure)
+	case *wire.ConsumerInfo:
+		path = d.BrokerPath
+	case *wire.DestinationInfo:
+		path = d.BrokerPath
+	}
+	for _, id := range path {
+		id.Value = broker.NameOf(id.Value)
 	}
 }
 
@@ -98,7 +137,7 @@ const brokerPath = "JMSActiveMQBrokerPath"
 
 // bridgeSelector returns the selector for the messages that a bridge may forward. It excludes
 // messages that have reached the hop limit, and messages that have already visited the broker at
-// the other end of the bridge. The broker's withoutHopFilters must recognize each form.
+// the other end of the bridge. broker.WithoutHopFilters must recognize each form.
 func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	switch {
 	case f.MessageTTL == 0:
@@ -108,7 +147,7 @@ func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	}
 	var limits []string
 	if f.NetworkBrokerID != nil {
-		limits = append(limits, "NOT ("+visitedSelector(f.NetworkBrokerID)+")")
+		limits = append(limits, "NOT ("+visitedSelector(f.NetworkBrokerID.Value)+")")
 	}
 	if f.MessageTTL > 0 && f.MessageTTL <= maxHops {
 		limits = append(limits, brokerPath+" NOT LIKE '"+strings.Repeat("%,", int(f.MessageTTL)-1)+"%'")
@@ -119,13 +158,21 @@ func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	return brokerPath + " IS NULL OR " + strings.Join(limits, " AND ")
 }
 
-// visitedSelector returns a selector that matches messages which have passed through the given
-// broker.
-func visitedSelector(id *wire.BrokerID) string {
-	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(message.EscapeBrokerID(id.Value))
+// visitedSelector returns a selector that matches messages which may have passed through the given
+// broker; see broker.MayBeSame.
+func visitedSelector(id string) string {
+	escape := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace
+	name := escape(message.EscapeBrokerID(broker.NameOf(id)))
+	elements := []string{name + "]", name + ",%", name + "@________%"}
+	if broker.HasLineage(id) {
+		whole := escape(message.EscapeBrokerID(id))
+		elements = append(elements[:2], whole+"]", whole+",%")
+	}
 	var conditions []string
-	for _, pattern := range []string{"%[#]%", "%[#,%", "%, #,%", "%, #]%"} {
-		conditions = append(conditions, brokerPath+" LIKE '"+strings.Replace(pattern, "#", name, 1)+`' ESCAPE '\'`)
+	for _, element := range elements {
+		for _, start := range []string{"[", "%, "} {
+			conditions = append(conditions, brokerPath+" LIKE '"+start+element+`' ESCAPE '\'`)
+		}
 	}
 	return strings.Join(conditions, " OR ")
 }

@@ -183,6 +183,9 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 				BrokerPath: parsePath(s.Via), NetworkSubscription: s.Via != ""})
 		}
 	}
+	for _, info := range list {
+		c.out.outgoing.hideLineages(info)
+	}
 	parts := c.divideList(list, topics.inParts)
 	if parts == nil { // without a list, the other broker keeps all its subscriptions
 		c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",

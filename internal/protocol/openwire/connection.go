@@ -41,6 +41,8 @@ type connection struct {
 	sentBrokerID      string // see identify
 	identified        sync.Once
 	remoteCluster     string // see broker.ConnInfo.Cluster
+	pathID            string // the ID of this broker in the paths that the bridge writes
+	ignoresSelectors  bool   // the bridge has conduitSubscriptions="true"
 	remoteRelays      bool
 	remoteTTL         int
 	remoteBrokerPath  string // ID of that broker, in the format of message.BrokerPath

@@ -67,8 +67,9 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	if filter, ok := info.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok && spec.DurableName == "" {
 		spec.Selector = andSelectors(info.Selector, bridgeSelector(filter))
 		if len(info.NetworkConsumerPath) > 0 && filter.NetworkBrokerID != nil { // the remote broker has a consumer
-			returned := visitedSelector(&wire.BrokerID{Value: c.opt.BrokerID}) // a return has used up the message's hops
-			spec.Replay = andSelectors(consumerSelector(info), bridgeSelector(filter)+" OR "+visitedSelector(filter.NetworkBrokerID)+" OR "+returned)
+			returned := visitedSelector(c.ownID()) // a return has used up the message's hops
+			spec.Replay = andSelectors(consumerSelector(info), bridgeSelector(filter)+" OR "+visitedSelector(filter.NetworkBrokerID.Value)+" OR "+returned)
+			spec.Selective = c.out.outgoing.negotiated && !c.ignoresSelectors
 		}
 	}
 	k.calls.Lock() // the client may acknowledge before Subscribe returns

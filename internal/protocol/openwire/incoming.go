@@ -3,6 +3,7 @@ package openwire
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
@@ -46,6 +47,9 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 		m = m.With(message.BrokerPath, formatPath(w.BrokerPath))
 	} else if _, forged := m.Property(message.BrokerPath); forged {
 		m = m.Without(message.BrokerPath)
+	}
+	if fed := w.FedQueues(); len(fed) > 0 {
+		m = m.With(broker.FedQueues, strings.Join(fed, ","))
 	}
 	return m, nil
 }

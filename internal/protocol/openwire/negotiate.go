@@ -117,7 +117,7 @@ func (c *connection) identify(mayBeBridge bool) {
 		c.sentBrokerID = id
 		info := &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: id}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())}
 		if c.out.outgoing.quorateClient && (c.opt.ResourceID != "" || c.opt.Inner) { // for bridges
-			info.NetworkProperties = fmt.Sprintf("quorateCluster=%s\nquorateRecovery=%s\n", c.opt.ResourceID, c.opt.Recovery)
+			info.NetworkProperties = fmt.Sprintf("quorateCluster=%s\nquorateRecovery=%s\nquorateLineage=%s\n", c.opt.ResourceID, c.opt.Recovery, c.opt.Lineage)
 		}
 		c.send(info)
 	}

@@ -46,6 +46,9 @@ type Options struct {
 	ResourceID string
 	// Recovery identifies the last restore or recovery of the cluster, and is empty if there was none.
 	Recovery string
+	// Lineage, if set, is offered to bridges; see broker.Neighbour. A bridge that states a lineage too exchanges
+	// broker IDs with lineages, replayed messages and broker.FedQueues.
+	Lineage string
 	// URL is the address at which clients reach this node. It defaults to the local address of the
 	// connection.
 	URL string

@@ -3,6 +3,7 @@ package openwire
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
@@ -27,6 +28,7 @@ type outgoing struct {
 	properties    []byte
 	list          []wire.Property
 	quorateClient bool // the client is one of Quorate's own programs, which never reject a message
+	negotiated    bool // the client is a bridge that knows clusters by their lineage
 	embedded      bool // the message is for an advisory or an export, so rest is not used
 	java          bool // the client is ActiveMQ's Java client
 	noTextView    bool // the client's protocol version is below textViewVersion
@@ -66,6 +68,12 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 	if o.quorateClient && m.Wire != nil && m.Wire.Sender != "" && k.c.bridge != "" {
 		o.message.SetSender(m.Wire.Sender)
 	}
+	if o.negotiated {
+		if fed := stringProperty(m, broker.FedQueues); fed != "" {
+			o.message.SetFedQueues(strings.Split(fed, ","))
+		}
+	}
+	o.hideLineages(&o.message)
 	o.command.Message = &o.message
 	o.setBody(m)
 	o.setProperties(m, d)
@@ -116,7 +124,7 @@ func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 		all = payload.Properties(m)
 	}
 	o.list = appendProperties(o.list[:0], all)
-	o.list = slices.DeleteFunc(o.list, func(p wire.Property) bool { return p.Name == message.BrokerPath }) // OpenWire has a separate field for the path
+	o.list = slices.DeleteFunc(o.list, func(p wire.Property) bool { return p.Name == message.BrokerPath || p.Name == broker.FedQueues }) // they have separate fields
 	if len(o.list) == 0 && !markDelayed {
 		return
 	}

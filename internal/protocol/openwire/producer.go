@@ -226,7 +226,7 @@ func shortened(s string, limit int) string {
 // returnCount returns how many times a forwarded message has already left this broker.
 func (c *connection) returnCount(w *wire.Message) (times int) {
 	for _, b := range w.BrokerPath {
-		if b != nil && b.Value == c.opt.BrokerID {
+		if b != nil && broker.MayBeSame(b.Value, c.ownID()) {
 			times++
 		}
 	}

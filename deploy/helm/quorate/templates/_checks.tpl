@@ -195,7 +195,7 @@ other share a name. The ConfigMap records the names for the next upgrade, so a l
 {{- if hasKey $names .name }}
 {{- fail (printf "clusters: the name %s is used twice" .name) }}
 {{- else if hasKey $brokers $broker }}
-{{- fail (printf "clusters: %s and %s have the same brokerName %s: bridges and metrics need different names" (get $brokers $broker) .name $broker) }}
+{{- fail (printf "clusters: %s and %s have the same brokerName %s: metrics need different names" (get $brokers $broker) .name $broker) }}
 {{- else if hasSuffix "-nodes" .name }}
 {{- fail (printf "clusters: the name %s ends in -nodes, which is reserved for the headless Services" .name) }}
 {{- else if gt (len (printf "%s-%s" $release .name)) 52 }}
