@@ -109,3 +109,20 @@ func drain(q *stuck.Queue) {
 		}
 	}()
 }
+
+func TestWhyNamesAPoisonMessage(t *testing.T) {
+	st := station.New(t, master.Config{})
+	q := &stuck.Queue{TB: t, Station: st, Name: "q"}
+	var id string
+	q.Stop(&stuck.Way{Stop: func(q *stuck.Queue) {
+		for range 2 {
+			c := q.Connect("crashing")
+			q.Subscribe(c, broker.Spec{Prefetch: 1})
+			id = (<-c.Got).Message.JMSMessageID()
+			c.Conn.Close()
+		}
+	}})
+	if r := awaitReason(t, st.Model, "poison"); !strings.Contains(r.Text, id) {
+		t.Errorf("the reason does not name the message %s: %+v", id, r)
+	}
+}
