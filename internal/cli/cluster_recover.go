@@ -131,7 +131,8 @@ func (r *recoverRun) run(dirs []string) error {
 		fmt.Fprintf(r.out, `
 %s now holds the store of a new cluster. The old store was moved to %s.
 Start this node: it will serve alone after a few seconds. Then move the old stores of the
-other nodes away, if they still exist, and start those nodes.
+other nodes away, if they still exist, and start those nodes. A node on a new disk may ask
+for 'quorate cluster approve'.
 `, plan.Report.Best, old)
 	}
 	return nil

@@ -90,10 +90,7 @@ func configCheck(ctx context.Context, out io.Writer, s *settings, quiet, strict 
 	}
 	fmt.Fprintln(out, cfg.Store.Guarantee())
 	if err := checkRequired(ctx, cfg); err != nil {
-		if strict {
-			return err
-		}
-		fmt.Fprintln(out, paint.colour(red, err.Error()))
+		return err
 	}
 	if n := len(report.Warnings()); strict && n > 0 {
 		return fmt.Errorf("--strict: %d settings are ignored or have warnings", n)

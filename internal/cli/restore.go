@@ -49,8 +49,9 @@ with all data of the backup. Start the other nodes with empty stores, and they c
 that still has its old store cannot join.
 
 The restored node does not serve while it reaches a node of the original cluster, and it never
-stops such a node. If the original cluster is given up but its stores still exist, add --replace.
-Its nodes then stop for good when they meet the restored cluster, instead of serving beside it.
+stops such a node. If a majority of them returns later, the restored node gives way. Add --replace
+if the original cluster is given up but its stores still exist. Its nodes then stop for good when
+they meet the restored cluster.
 
 --until restores an earlier point in time, if the backup's log covers it.
 
@@ -199,6 +200,9 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 	contents, end := describeRestored(from, dir, at)
 	if !early {
 		fmt.Fprintf(out, salvageAdvice, end)
+	}
+	if !o.replace {
+		fmt.Fprintln(out, "this restore does not stop the original cluster; if that cluster is given up, move its stores away, or restore with --replace")
 	}
 	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
 		missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents)

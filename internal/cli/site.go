@@ -153,6 +153,9 @@ func awaitMaster(ctx context.Context, node *console.Client) (console.Status, err
 		if err == nil && st.Role == console.Master {
 			return st, nil
 		}
+		if err == nil && st.Fault && len(st.Requires) > 0 && st.Role != console.Following {
+			return st, fmt.Errorf("the node was promoted but does not serve: %s", printable(st.Reason))
+		}
 		if err == nil && st.Reason != "" {
 			reason = st.Reason
 		} else if errors.Is(err, console.ErrNotRunning) {

@@ -98,7 +98,7 @@ func (n *Node) replaceMember(ctx context.Context, name string) (string, error) {
 	}
 	n.log.Warn("An operator declared the store of " + s.Name + " lost: this node restarts and continues alone with all confirmed messages")
 	n.restartOnce.Do(func() { close(n.restart) })
-	return "this node has all confirmed messages and continues alone in a few seconds. Start " + s.Name + " with an empty store directory: it receives a snapshot", nil
+	return "this node has all confirmed messages and continues alone in a few seconds. Start " + s.Name + " with an empty store directory, and approve its key if it asks for that: it receives a snapshot", nil
 }
 
 // A bootstrapper is a driver that can bootstrap the cluster without waiting for all nodes.

@@ -161,20 +161,10 @@ func (n *Node) Lift(ctx context.Context, kinds protection.Set, undo bool) error 
 	if st.Role != replica.Leader || st.Alone {
 		return fmt.Errorf("%w: no master is elected: %s", model.ErrUnavailable, n.Status().Reason)
 	}
-	formerly := kinds.Without(protection.In(protection.Unknown, n.store.Record))
-	if err := n.setLifted(ctx, st.Term, kinds, undo); err != nil || !undo {
-		return err
-	}
-	if err := n.recordProtections(ctx, st.Term); err != nil {
-		return err
-	}
-	if missing := formerly.Without(n.required()); len(missing) > 0 {
-		return fmt.Errorf("the cluster will require %s as soon as all connected nodes have them, but does not yet", missing)
-	}
-	return nil
+	return n.setLifted(ctx, st.Term, kinds, undo)
 }
 
-// setLifted lifts the requirement of each protection in kinds. With undo, it forgets such a command.
+// setLifted lifts the requirement of each protection in kinds. With undo, it restores a lifted requirement.
 func (n *Node) setLifted(ctx context.Context, term uint64, kinds protection.Set, undo bool) error {
 	n.requiring.Lock()
 	defer n.requiring.Unlock()
@@ -187,7 +177,10 @@ func (n *Node) setLifted(ctx context.Context, term uint64, kinds protection.Set,
 		case !undo && state == protection.Required:
 			b.SetRecord(k.Record(), string(protection.Lifted))
 		case undo && state != protection.Required && state != protection.Unknown:
-			b.SetRecord(k.Record(), string(protection.Unknown))
+			if !n.guard.Load().Protections().Has(k) {
+				return fmt.Errorf("the master has no %s, so it would stop serving: add them to its configuration, or transfer leadership first", protection.Set{k})
+			}
+			b.SetRecord(k.Record(), string(protection.Required))
 		}
 	}
 	return n.commit(ctx, term, &b)

@@ -29,6 +29,7 @@ import (
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/security/nodekey"
+	"github.com/quorate/quorate/internal/security/protection"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -315,6 +316,9 @@ func (f *standbySite) Status() console.Status {
 	if m := &f.cfg.Messaging; strings.Trim(string(copied), m.Virtual.PathSeparators) != "" && !m.SeparatorOff() {
 		out.Notes = append(out.Notes, fmt.Sprintf("this node would exit at its promotion, because it lacks the path separator %.20q of the primary site: add destinationPathSeparatorPlugin, and restart the node", copied))
 	}
+	if lacking := protection.In(protection.Required, f.follower.Record).Without(f.guard.Load().Protections()); len(lacking) > 0 {
+		out.Notes = append(out.Notes, fmt.Sprintf("this node would serve no clients after its promotion, because it lacks the %s that the primary site requires: add them to its configuration", lacking))
+	}
 	if err := f.checkName(); err != nil {
 		out.Notes = append(out.Notes, err.Error())
 	}
@@ -340,6 +344,11 @@ func (f *standbySite) Serving() (*master.Broker, error) { return nil, errStandby
 
 // Transfer implements console.Node.
 func (f *standbySite) Transfer(context.Context, string) error { return errStandby }
+
+// Lift implements model.Lifter.
+func (f *standbySite) Lift(context.Context, protection.Set, bool) error {
+	return errors.New("a standby site has the requirements of its primary site: change them there, or after the promotion")
+}
 
 // Drain implements model.Drainer.
 func (f *standbySite) Drain(context.Context, string, bool) error { return errStandby }

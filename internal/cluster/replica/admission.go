@@ -18,6 +18,9 @@ import (
 // A node links only with peers that its cluster trusts. Everything that a node can do to another one
 // needs a link or a stream, so this one check withholds data, votes and management access.
 
+// beingAdmitted ends the one reason for a refusal that needs no operator.
+const beingAdmitted = "the master is about to admit it, because a position has been vacant since the bootstrap"
+
 // maxApplicants limits the refused keys that a node remembers.
 const maxApplicants = 16
 
@@ -97,6 +100,9 @@ func (n *Node) trusts(p link.Proof) bool {
 	return t == nil || p.Approved || t.Admits(p.Key, []byte(p.Vouchers))
 }
 
+// believes reports whether a peer's claim to belong to a related cluster may stop this node.
+func (n *Node) believes(p link.Proof) bool { return p.Kin || n.trusts(p) }
+
 // checkKey returns an error unless a peer may have a link, and remembers a refused key for the operator.
 func (n *Node) checkKey(p link.Hello) error {
 	if err := n.checkHasKey(p); err != nil {
@@ -105,6 +111,11 @@ func (n *Node) checkKey(p link.Hello) error {
 	if n.trusts(p.Proof) {
 		return n.checkSecret(p)
 	}
+	t := n.trusted.Load()
+	if p.Cluster == t.Cluster && t.Member(uint64(p.ID)) == nil {
+		return fmt.Errorf("%.100s was replaced or removed while it was down, and the cluster has all its messages: stop it. "+
+			"To use that node again, run quorate cluster approve %s on a member", p.Seat, p.Proof.Key)
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := n.mu.refusals.applicants
@@ -112,8 +123,8 @@ func (n *Node) checkKey(p link.Hello) error {
 	if _, known := all[p.Proof.Key]; known || len(all) < maxApplicants {
 		all[p.Proof.Key] = refusal{peer: p, at: link.Now()}
 	}
-	if t := n.trusted.Load(); p.Empty && p.Replicas == t.Replicas && t.Trust.Open(time.Now()) {
-		return fmt.Errorf("%.100s is new: the master is about to admit it, because a position has been vacant since the bootstrap", p.Seat)
+	if p.Empty && p.Replicas == t.Replicas && t.Trust.Open(time.Now()) {
+		return fmt.Errorf("%.100s is new: %s", p.Seat, beingAdmitted)
 	}
 	return fmt.Errorf("the key of %.100s is not approved. If that node belongs to you, compare the key with its own status, and run on a member: quorate cluster approve %s",
 		p.Seat, p.Proof.Key)
@@ -168,7 +179,7 @@ func (n *Node) addAdmissionLocked(s *Status) {
 	maps.DeleteFunc(s.NoLinks, func(_, reason string) bool {
 		ownKey := s.Leader == 0 && strings.HasSuffix(reason, s.Key.String())
 		s.Unapproved = s.Unapproved || ownKey
-		return ownKey
+		return ownKey || strings.HasSuffix(reason, beingAdmitted)
 	})
 }
 

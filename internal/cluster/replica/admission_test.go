@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +66,7 @@ func (h *host) moveStoreAway() {
 	}
 }
 
-// A new disk under a member's name gets nothing until it is approved. The old disk is then a stranger.
+// A new disk under a member's name gets nothing until it is approved. The old disk is then refused.
 func TestNewDiskNeedsApproval(t *testing.T) {
 	withoutToken(t, 0, func(t *testing.T, c *cluster, _ []*host) {
 		h := others(c, c.leader())[0]
@@ -87,7 +88,10 @@ func TestNewDiskNeedsApproval(t *testing.T) {
 		h.close()
 		h.mem = lost
 		h.start()
-		c.wantShutOut(h)
+		<-time.After(10 * time.Second)
+		if st := h.node.Status(); len(h.node.up()) != 0 || !strings.Contains(fmt.Sprint(st.NoLinks), "was replaced or removed") {
+			t.Errorf("the old disk is admitted, or does not learn why not: %+v", st)
+		}
 	})
 }
 
@@ -167,6 +171,13 @@ func TestVacantSeat(t *testing.T) {
 					c.wantShutOut(c.hosts[2])
 					c.approve(c.hosts[2])
 				}
+				c.eventually("the third node has a master", func() bool {
+					st := c.hosts[2].node.Status()
+					if !late && (st.Unapproved || len(st.NoLinks) > 0) {
+						t.Fatalf("the node asks for an operator: %+v", st)
+					}
+					return st.Leader != 0
+				})
 				c.waitForSeat(c.hosts[2])
 				c.hosts[2].close()
 				c.hosts[3].start()
@@ -310,7 +321,7 @@ func TestOpenClusterCloses(t *testing.T) {
 	})
 }
 
-// A test restore serves while the original cluster is down. The original cluster still serves afterwards.
+// A test restore serves while the original cluster is down. It gives way when the original cluster returns.
 func TestRestoreBesideFencesNobody(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		test := c.hosts[3]
@@ -330,6 +341,9 @@ func TestRestoreBesideFencesNobody(t *testing.T) {
 		for _, h := range c.hosts[1:] {
 			h.start()
 			c.eventually("the clusters meet", func() bool { return len(h.node.Status().Strangers) == 1 })
+			if quorum := h == c.hosts[2]; test.serves() == quorum {
+				t.Errorf("the original cluster has a quorum: %t; the restored node serves: %t", quorum, test.serves())
+			}
 		}
 		c.confirm(1)
 	})

@@ -49,7 +49,7 @@ func (h *handler) Admit(p link.Hello) error {
 		return fmt.Errorf("the node at %s has leftover data from another cluster, which may be the only copy: to add the node to this cluster, stop it, move its store directory away, and start it again", n.address)
 	case p.Cluster != none && self.Cluster != none && p.Cluster != self.Cluster:
 		n.noteForeign(p)
-		if !p.Empty && (p.Proof.Kin || n.trusts(p.Proof)) {
+		if !p.Empty && n.believes(p.Proof) {
 			n.Fence(p.Cluster)
 		}
 		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {

@@ -53,6 +53,7 @@ func (n *Node) noteForeign(p link.Hello) {
 	old := n.mu.refusals.foreign[p.ID]
 	n.mu.refusals.foreign[p.ID] = refusal{peer: p, at: link.Now()}
 	if !old.current() {
+		n.inbox.poke() // a restored node may have to give way at once
 		n.notifyLocked()
 	}
 }

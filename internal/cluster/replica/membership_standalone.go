@@ -11,7 +11,7 @@ package replica
 // configured for more replicas, and it has not started to replicate to other nodes.
 func (l *loop) waitingToGrow() bool {
 	if l.chosen && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 {
-		return !l.served
+		return !l.served || l.n.seesOriginalQuorum()
 	}
 	return l.table != nil && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 && (len(l.conf.GetLearners()) == 0 || l.n.anyForeign(l.conf.GetLearners()))
 }

@@ -62,6 +62,23 @@ func (n *Node) seesRelatedCluster() bool {
 	return false
 }
 
+// seesOriginalQuorum reports whether this node was restored without fencing the original cluster, and
+// reaches enough of that cluster's nodes for a master. The restored node then gives way.
+func (n *Node) seesOriginalQuorum() bool {
+	own, count := n.self.get().Cluster, 0
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, s := range n.mu.refusals.foreign {
+		original := seat.Succeeds(own, s.peer.Cluster) && !seat.Fences(own, s.peer.Cluster)
+		if original && s.current() && n.believes(s.peer.Proof) {
+			if count++; count > s.peer.Replicas/2 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // seekingSuccessor reports whether this node has just started and has not yet dialed all addresses. Any of
 // them may belong to a successor.
 func (l *loop) seekingSuccessor() bool {

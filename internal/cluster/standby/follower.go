@@ -528,6 +528,16 @@ func (f *Follower) markFetching() {
 	f.st.Problem, f.st.Fetching = "", true
 }
 
+// Record returns a cluster record of the replicated store, or "" while there is no store.
+func (f *Follower) Record(name string) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.store == nil {
+		return ""
+	}
+	return f.store.Record(name)
+}
+
 // Status returns the follower's current status.
 func (f *Follower) Status() Status {
 	f.mu.Lock()

@@ -28,7 +28,7 @@ func (s *Session) Lift(ctx context.Context, kinds protection.Set, undo bool) err
 	return s.change(Admin, do, kinds.String(), func() error {
 		l, ok := s.Node.(Lifter)
 		if !ok {
-			return errors.New("a standby site has the requirements of its primary site: change them there, or after the promotion")
+			return errors.New("this node cannot change the requirements of the cluster")
 		}
 		return l.Lift(ctx, kinds, undo)
 	})
