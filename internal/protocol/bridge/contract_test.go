@@ -79,7 +79,7 @@ func TestUsersWithTheSameMessageID(t *testing.T) {
 	b.connect(c, terms)
 	sub := c.consume(c.client(), client.Spec{Destination: "/queue/q"})
 	c.receive(sub, "first", "eve", "bob", "ann")
-	c.receiveFlagged(sub, "last", true) // the flag of the failover has crossed both bridges
+	c.receiveFlagged(sub, "last", false) // the failover flags no undelivered message
 
 	forged.BrokerPath = []*wire.BrokerID{{Value: "a"}, {Value: "b"}}
 	c.sendRaw("net", true, queue("q"), "a resend of ann's message", forged)

@@ -289,6 +289,7 @@ func TestCopiesOfAResendCross(t *testing.T) {
 	a.post(queue("q"), "", "m")
 	a.Hold(true, false)
 	a.connect(b, static)
+	a.await("the marks", a.CommitMarks)
 	a.await("the confirmation", func() bool { return a.network.Bridges()[0].Forwarded == 1 })
 	a.network.Cut()
 	a.Failover()

@@ -128,6 +128,7 @@ func TestResendOfAnOrphan(t *testing.T) {
 		l.orphan("t.a")
 		l.source.Hold(true, false)
 		l.up(duplex)
+		l.source.await("the marks", l.source.CommitMarks)
 		l.awaitForwarded()
 		sub := l.target.resume("ann", "t.>")
 		l.source.Failover()

@@ -60,6 +60,17 @@ func (n *Node) Held() int {
 	return len(n.mu.waiting)
 }
 
+// CommitMarks applies the held proposals up to the marks that the first delivery of a queue needs. It reports
+// whether it has found them. It takes any batch of format level 8 for marks.
+func (n *Node) CommitMarks() bool {
+	const versionAt, marksVersion = 1, 8
+	n.mu.Lock()
+	i := slices.IndexFunc(n.mu.waiting, func(p proposal) bool { return p.batch[versionAt] == marksVersion })
+	n.mu.Unlock()
+	n.CommitHeld(i + 1)
+	return i >= 0
+}
+
 // CommitHeld applies the oldest held proposals, at most count of them. The others stay held.
 func (n *Node) CommitHeld(count int) {
 	n.mu.Lock()
