@@ -16,7 +16,7 @@
 // reply-to, type, JMSXGroupID, AMQ_SCHEDULED_DELAY and so on) have their usual meaning. All other
 // headers become message properties, which selectors can test.
 //
-// A message body is text or bytes. JMS map, stream and object messages arrive without a body.
+// A message body is text or bytes. JMS maps and streams arrive as JSON, and objects as bytes.
 //
 // # Sending
 //
