@@ -128,12 +128,13 @@ func (n *Node) drops(next *dropSettings) []string {
 		}
 	}
 	others = append(others, routeDrops(queues, old, next)...)
+	hasBin := old.Retention.BinTime > 0 && next.Retention.BinTime > 0
 	if b, err := n.masterBroker(); err == nil {
-		if lines, err := b.ReloadDrops(next.Policies); err == nil { // otherwise the node has just been demoted
+		if lines, err := b.ReloadDrops(next.Policies, hasBin); err == nil { // otherwise the node has just been demoted
 			return append(lines, others...)
 		}
 	}
-	return append(master.StoredDrops(queues, old.Policies, next.Policies), others...)
+	return append(master.StoredDrops(queues, old.Policies, next.Policies, hasBin), others...)
 }
 
 // queuesAfterCommits returns the queues, and counts the sends of prepared XA branches as pending. No limit can refuse their commit.

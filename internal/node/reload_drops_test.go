@@ -34,8 +34,8 @@ func FuzzDropSettings(f *testing.F) {
 			t.Error("the policies differ from themselves")
 		}
 		routeDrops(stored, &s, &dropSettings{})
-		master.StoredDrops(stored, policy.Set{}, s.Policies)
-		if lines := master.StoredDrops(stored, s.Policies, s.Policies); len(lines) > 0 {
+		master.StoredDrops(stored, policy.Set{}, s.Policies, true)
+		if lines := master.StoredDrops(stored, s.Policies, s.Policies, true); len(lines) > 0 {
 			t.Errorf("unchanged policies drop messages: %q", lines)
 		}
 	})

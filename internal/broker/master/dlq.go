@@ -116,7 +116,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 // passOnStartExcess adds a dead letter to the start excess of its targets, so that the bin keeps the
 // message that the letter displaces there; see binsOverflow.
 func (b *dlqMove) passOnStartExcess() {
-	if !b.startExcess {
+	if !b.startExcess || b.letter == nil { // a move that only goes to the bin has no letter
 		return
 	}
 	b.startExcess = false // the move may be retried

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -273,20 +274,56 @@ func TestReloadDrops(t *testing.T) {
 	c.sends(topicNamed("t"), 1, 5)
 	r.quiet()
 	next := policy.Set{Default: &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.QueueMessages, p.Overflow, p.PendingLimit = 2, policy.OverflowDropOldest, 2 })}}
-	const stored = "queue://q: 3 of 5 pending messages exceed the new limit, and would be dead-lettered to queue://ActiveMQ.DLQ, whose own limit can destroy as many messages"
-	if got, err := r.b.ReloadDrops(next); err != nil || len(got) != 2 || got[0] != stored || !strings.HasPrefix(got[1], "topic://t: 2 of 5 ") {
+	const stored = "queue://q: 3 of 5 pending messages exceed the new limit, and would be dead-lettered to queue://ActiveMQ.DLQ, where as many messages can exceed its own limit and be destroyed"
+	if got, err := r.b.ReloadDrops(next, false); err != nil || len(got) != 2 || got[0] != stored || !strings.HasPrefix(got[1], "topic://t: 2 of 5 ") {
 		t.Errorf("master: %q, %v", got, err)
 	}
-	if got := StoredDrops(r.st.Queues(), policy.Set{}, next); len(got) != 1 || got[0] != stored {
+	if got := StoredDrops(r.st.Queues(), policy.Set{}, next, false); len(got) != 1 || got[0] != stored {
 		t.Errorf("slave: %q", got)
 	}
 	next = policy.Set{Entries: []policy.Entry{{Kind: message.Queue, Pattern: "q", Policy: next.Default.Policy}}}
 	for _, fate := range []string{"be dead-lettered", "be dead-lettered; non-persistent messages would be destroyed"} {
-		if got, err := r.b.ReloadDrops(next); err != nil || len(got) != 1 || !strings.HasSuffix(got[0], fate) {
+		if got, err := r.b.ReloadDrops(next, false); err != nil || len(got) != 1 || !strings.HasSuffix(got[0], fate) {
 			t.Errorf("got %q, %v, want %q", got, err, fate)
 		}
 		c.sendVolatile(queueNamed("q"), "6")
 		r.quiet()
+	}
+}
+
+func TestReloadDropsNamesTheBin(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*policy.Policy)
+		fate   string
+		inBin  uint64
+	}{
+		"discarded": {func(p *policy.Policy) { p.DeadLetter.Kind = policy.DeadLetterDiscard }, "moved to the bin", 3},
+		"full dead letter queue": {func(*policy.Policy) {},
+			"dead-lettered to queue://ActiveMQ.DLQ, where as many messages can exceed its own limit and be moved to the bin", 1},
+		"dead letter topic": {func(p *policy.Policy) {
+			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = policy.DeadLetterIndividual, true
+		}, "dead-lettered to topic://ActiveMQ.DLQ.Queue.q, and moved to the bin unless a subscription keeps them", 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, withBin)
+				r.connect("").sends(queueNamed("q"), 1, 5)
+				next := defaultEntry(func(p *policy.Policy) {
+					p.QueueMessages, p.Overflow = 2, policy.OverflowDropOldest
+					c.change(p)
+				})
+				want := []string{"queue://q: 3 of 5 pending messages exceed the new limit, and would be " + c.fate}
+				if got, err := r.b.ReloadDrops(next.Policies, true); err != nil || !slices.Equal(got, want) {
+					t.Errorf("master: %q, %v; want %q", got, err, want)
+				}
+				if got := StoredDrops(r.st.Queues(), policy.Set{}, next.Policies, true); !slices.Equal(got, want) {
+					t.Errorf("slave: %q, want %q", got, want)
+				}
+				r.reload(next)
+				time.Sleep(2 * holdTime)
+				r.wantInBin(c.inBin)
+			})
+		})
 	}
 }
 
@@ -297,7 +334,7 @@ func TestReloadDropsGivesBytesForAByteLimit(t *testing.T) {
 		p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 190_000, policy.OverflowDropOldest, policy.DeadLetterDiscard
 	}).Policies
 	const want = "queue://q: the oldest of 200 pending messages exceed the new limit by 10000 of 200000 bytes, and would be destroyed"
-	if got := StoredDrops(queues, policy.Set{}, next); len(got) != 1 || got[0] != want {
+	if got := StoredDrops(queues, policy.Set{}, next, false); len(got) != 1 || got[0] != want {
 		t.Errorf("got %q", got)
 	}
 }
@@ -315,10 +352,10 @@ func TestReloadDropsReportsAWorseFate(t *testing.T) {
 		r.connect("").sends(queueNamed("q"), 1, 6)
 		r.must(r.b.Reload(Rules{Policies: policies(policy.OverflowReject)}))
 		time.Sleep(time.Second)
-		if got, err := r.b.ReloadDrops(policies(policy.OverflowReject)); len(got) != 0 || err != nil {
+		if got, err := r.b.ReloadDrops(policies(policy.OverflowReject), false); len(got) != 0 || err != nil {
 			t.Errorf("without a change: %q, %v", got, err)
 		}
-		got, err := r.b.ReloadDrops(policies(policy.OverflowDropOldest))
+		got, err := r.b.ReloadDrops(policies(policy.OverflowDropOldest), false)
 		r.must(err)
 		r.must(r.b.Reload(Rules{Policies: policies(policy.OverflowDropOldest)}))
 		time.Sleep(2 * holdTime)

@@ -13,8 +13,9 @@ import (
 )
 
 // ReloadDrops describes the pending messages that would be dropped if next replaced the policies in
-// effect, one line for each mailbox. The sends of prepared XA branches count as pending.
-func (b *Broker) ReloadDrops(next policy.Set) ([]string, error) {
+// effect, one line for each mailbox. The sends of prepared XA branches count as pending. hasBin means that
+// the bin is on, both now and after the change.
+func (b *Broker) ReloadDrops(next policy.Set, hasBin bool) ([]string, error) {
 	ms := b.current()
 	if ms == nil {
 		return nil, broker.NotServing()
@@ -22,7 +23,7 @@ func (b *Broker) ReloadDrops(next policy.Set) ([]string, error) {
 	var lines []string
 	for _, box := range ms.registry.boxes() {
 		prepared := box.intake.prepared.Load().orZero() // first, so that a concurrent commit cannot hide them
-		lines = appendDrops(lines, box, prepared.plus(box.volume()), box.policy(), &ms.rules().Policies, &next)
+		lines = appendDrops(lines, box, prepared.plus(box.volume()), box.policy(), &ms.rules().Policies, &next, hasBin && box.id != 0)
 	}
 	found := make(chan []string, len(ms.shards))
 	for _, s := range ms.shards {
@@ -41,13 +42,13 @@ func (b *Broker) ReloadDrops(next policy.Set) ([]string, error) {
 }
 
 // StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
-func StoredDrops(queues []store.QueueInfo, old, next policy.Set) (lines []string) {
+func StoredDrops(queues []store.QueueInfo, old, next policy.Set, hasBin bool) (lines []string) {
 	for _, q := range queues {
 		if s := q.Subscription; s != nil && (*s == retainedSubscription || isHandoverQueue(&q)) {
 			continue
 		}
 		d := storedDestination(&q)
-		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next)
+		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next, hasBin)
 	}
 	slices.Sort(lines)
 	return lines
@@ -55,14 +56,15 @@ func StoredDrops(queues []store.QueueInfo, old, next policy.Set) (lines []string
 
 // appendDrops adds a line if next drops more of v than policy, which is the policy of box under old. It also
 // adds one if next can destroy an excess that old has held back, such as for a full dead letter queue.
-func appendDrops(lines []string, box *mailbox, v volume, settings *policy.Policy, old, next *policy.Set) []string {
+func appendDrops(lines []string, box *mailbox, v volume, settings *policy.Policy, old, next *policy.Set, hasBin bool) []string {
 	dropped := func(p *policy.Policy) volume {
 		if p.Overflow != policy.OverflowDropOldest || v.messages == 0 {
 			return volume{}
 		}
 		return v.over(p)
 	}
-	before, after := dropped(settings), dropped(new(next.For(box.dest)))
+	changed := next.For(box.dest)
+	before, after := dropped(settings), dropped(&changed)
 	if after == (volume{}) {
 		return lines
 	}
@@ -71,6 +73,9 @@ func appendDrops(lines []string, box *mailbox, v volume, settings *policy.Policy
 		if was := overflowFate(old, box); fate == was || fate == overflowKept || was == overflowDestroyed {
 			return lines
 		}
+	}
+	if hasBin && dropLimit(&changed) != dropLimit(settings) { // see noteLimit
+		fate = describeOverflow(next, box, overflowBinned)
 	}
 	if after.bytes > 0 { // the number of messages depends on the sizes of the oldest ones
 		which := "the oldest"
@@ -161,27 +166,37 @@ func storedDestination(q *store.QueueInfo) message.Destination {
 	return message.Destination{Kind: message.Queue, Name: q.Name}
 }
 
-// The best and the worst result of overflowFate.
+// The results of describeOverflow that have no condition, from the best to the worst.
 const (
 	overflowKept      = "dead-lettered"
+	overflowBinned    = "moved to the bin"
 	overflowDestroyed = "destroyed"
 )
 
 // overflowFate describes the worst that can happen to the messages that OverflowDropOldest drops from box.
 func overflowFate(ps *policy.Set, box *mailbox) string {
+	return describeOverflow(ps, box, overflowDestroyed)
+}
+
+// describeOverflow is like overflowFate. discarded is the fate of a message that no queue keeps.
+func describeOverflow(ps *policy.Set, box *mailbox, discarded string) string {
 	d, p := box.dest, ps.For(box.dest)
 	isIndividualDLQ := p.DeadLetter.Kind == policy.DeadLetterIndividual && d.Kind == message.Queue && ps.IsDLQ(d.Name)
 	if p.DestroysOverflow(d) || isIndividualDLQ {
-		return overflowDestroyed
+		return discarded
 	}
 	fate, to := overflowKept, box.deadLetterDestination(&p.DeadLetter, d.Name)
+	hasVolatile, keepsVolatile := box.stats.volatile.Load() > 0, p.DeadLetter.ProcessNonPersistent == policy.KeepAll
 	if to.Kind.IsTopic() {
-		fate += fmt.Sprintf(" to %s, and destroyed unless a subscription keeps them", to)
+		if hasVolatile && keepsVolatile { // see dlqMove.needsBin
+			discarded = overflowDestroyed
+		}
+		fate += fmt.Sprintf(" to %s, and %s unless a subscription keeps them", to, discarded)
 	} else if new(ps.For(to)).DropsOldest() {
-		fate += fmt.Sprintf(" to %s, whose own limit can destroy as many messages", to)
+		fate += fmt.Sprintf(" to %s, where as many messages can exceed its own limit and be %s", to, discarded)
 	}
-	if box.stats.volatile.Load() > 0 && p.DeadLetter.ProcessNonPersistent != policy.KeepAll {
-		fate += "; non-persistent messages would be destroyed"
+	if hasVolatile && !keepsVolatile {
+		fate += "; non-persistent messages would be " + discarded
 	}
 	return fate
 }
