@@ -21,8 +21,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
+	"github.com/quorate/quorate/internal/base/platform"
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -127,5 +126,5 @@ func (s File) Save(dir string) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return disk.SyncDir(vfs.Default, dir)
+	return platform.Sync(dir)
 }
