@@ -137,7 +137,7 @@ var nodeKeys = []Key{
 	{Name: "store.retainedLogSize", Flag: "retained-log-size", Env: "QUORATE_RETAINED_LOG_SIZE", XML: []string{pathReplicated + "@retainedLogSize"},
 		Type: "size", Default: "8 gb", set: size(func(t *target) *int64 { return &t.cfg.Store.RetainedLogSize }, 0, tib),
 		Doc: "Disk space for [retained log segments](../installation.md#disks). During a burst of messages, the store leaves their bodies in the log's segment files instead of writing them again to the index. " +
-			"The limit never exceeds an eighth of `usage.store` or of the free disk space. With 0, no segments are retained, which a [downgrade](../operations.md#downgrade) requires. Quorate only."},
+			"The limit never exceeds an eighth of `usage.store` or of the free disk space. With 0, no segments are retained. Quorate only."},
 }
 
 var usageKeys = []Key{
