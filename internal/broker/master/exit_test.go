@@ -92,7 +92,9 @@ func isNotABatch(receiver ast.Expr) bool {
 	case *ast.Ident:
 		return x.Name == "heap" || x.Name == "plan"
 	case *ast.SelectorExpr:
-		return x.Sel.Name == "Spill"
+		owner, isName := x.X.(*ast.Ident)
+		isBrokerOfScope := isName && owner.Name == "s" && x.Sel.Name == "b"
+		return x.Sel.Name == "Spill" || isBrokerOfScope
 	}
 	return false
 }

@@ -154,7 +154,8 @@ func TestLogoutWaitsForABlockedSendOfAClosedSession(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		settings := policy.Default()
 		settings.QueueMessages = 1
-		_, address := serve(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: settings}}}, Options{})
+		timeout := master.Limits{SendTimeout: 10 * time.Second} // by default, an asynchronous send is never refused
+		_, address := serve(t, master.Config{Limits: timeout, Policies: policy.Set{Default: &policy.Entry{Policy: settings}}}, Options{})
 		p := login(t, address, "c")
 		p.write(p.message("q", "1"), p.message("q", "2"), &wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "c", Value: 1}})
 		if got := p.request(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}}); got.Type() != wire.TypeConnectionError {

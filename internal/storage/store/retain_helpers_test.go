@@ -125,8 +125,12 @@ func retainedProblem(ix *index) error {
 	if err != nil {
 		return err
 	}
-	if (meta[0] == 4) != (len(r.generations) > 0) {
-		return fmt.Errorf("the meta record has version %d with %d retained generations", meta[0], len(r.generations))
+	m, err := decodeMeta(meta)
+	if err != nil {
+		return err
+	}
+	if m.retained != (len(r.generations) > 0) {
+		return fmt.Errorf("the meta record of version %d has retained=%t with %d retained generations", meta[0], m.retained, len(r.generations))
 	}
 	for _, kind := range []byte{keyRetained, keyLocations} {
 		err = errors.Join(err, scan(ix.db, []byte{kind}, []byte{kind + 1}, func(k, _ []byte) error {
