@@ -116,7 +116,7 @@ The exit status is 1 if no node responds or there is no master. With --complete,
 if a configured node is not a member, is missing, is catching up, or is not eligible for
 election. In those cases one more failure could interrupt service. Unrepaired damage,
 replicas that differed at the last verification, nodes of a second cluster, and a bridge that
-cannot forward count too.
+is blocked or refused count too. A bridge whose remote broker is unreachable does not.
 
 On a standby site, the exit status is 1 if the primary site does not respond. With --complete,
 it is 0 only if the primary site confirms, while the command runs, that the standby site has

@@ -34,12 +34,13 @@ func printBridges(out io.Writer, all []console.Bridge) error {
 	return printTable(out, []string{"NETWORK", "URL", "BROKER", "FORWARDED", "FETCHED", "IN FLIGHT", "STATE"}, rows, nil)
 }
 
-// bridgeFaults describes each bridge that cannot forward.
+// bridgeFaults describes each bridge that needs an operator. An unreachable remote broker is no fault of this cluster,
+// and must not hold up a rolling restart.
 func bridgeFaults(all []console.Bridge) (reasons []string) {
 	for _, b := range all {
 		switch subject := "the bridge " + b.Connector + " to " + b.URL; {
-		case !b.Connected:
-			reasons = append(reasons, subject+" is not connected")
+		case b.Refused:
+			reasons = append(reasons, subject+" is refused")
 		case b.Blocked:
 			reasons = append(reasons, subject+" cannot forward some messages")
 		}

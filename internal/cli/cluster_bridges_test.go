@@ -11,9 +11,10 @@ func TestBridgeFaults(t *testing.T) {
 	got := bridgeFaults([]console.Bridge{
 		{Connector: "up", URL: "tcp://a", Connected: true, Trouble: "message 1 is dead-lettered"},
 		{Connector: "down", URL: "tcp://b"},
-		{Connector: "refused", URL: "tcp://c", Connected: true, Blocked: true},
+		{Connector: "stuck", URL: "tcp://c", Connected: true, Blocked: true},
+		{Connector: "login", URL: "tcp://d", Refused: true},
 	})
-	want := []string{"the bridge down to tcp://b is not connected", "the bridge refused to tcp://c cannot forward some messages"}
+	want := []string{"the bridge stuck to tcp://c cannot forward some messages", "the bridge login to tcp://d is refused"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -175,6 +175,7 @@ type Bridge struct {
 	Fetched   uint64    `json:"fetched,omitempty"`
 	UnderWay  int       `json:"underWay"`          // messages forwarded and not yet confirmed
 	Blocked   bool      `json:"blocked,omitempty"` // the bridge is connected, but a broker refuses a subscription or a message
+	Refused   bool      `json:"refused,omitempty"` // the bridge is disconnected because a login, a name or a certificate is not accepted
 	Trouble   string    `json:"trouble,omitempty"` // why the bridge is disconnected, or which messages it cannot forward
 }
 

@@ -180,7 +180,7 @@ func (ns *networks) status() (all []console.Bridge) {
 	}
 	for _, s := range ns.Bridges() {
 		all = append(all, console.Bridge{Connector: s.Connector, URL: s.URL, Broker: s.Broker, Connected: s.Connected, Since: s.Since, Duplex: s.Duplex,
-			Forwarded: s.Forwarded, Fetched: s.Fetched, UnderWay: s.UnderWay, Blocked: s.Blocked, Trouble: s.Trouble})
+			Forwarded: s.Forwarded, Fetched: s.Fetched, UnderWay: s.UnderWay, Blocked: s.Blocked, Refused: s.Refused, Trouble: s.Trouble})
 	}
 	return all
 }

@@ -71,7 +71,7 @@ func TestNetworkWithLogins(t *testing.T) {
 	}
 	near.await("the status shows both bridges", func(st console.Status) bool {
 		good, bad := st.Bridges[0], st.Bridges[1]
-		return good.Forwarded == 1 && good.Broker == "far" && good.Connected && !bad.Connected && strings.Contains(bad.Trouble, "password is invalid")
+		return good.Forwarded == 1 && good.Broker == "far" && good.Connected && !bad.Connected && bad.Refused && strings.Contains(bad.Trouble, "password is invalid")
 	})
 }
 

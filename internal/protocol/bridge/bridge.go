@@ -28,6 +28,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"regexp"
@@ -198,6 +199,7 @@ type State struct {
 	Fetched   uint64 // messages received from the remote broker, if Duplex is set
 	UnderWay  int    // messages in flight, not yet confirmed
 	Blocked   bool   // the bridge is connected, but waits to retry a subscription or a message
+	Refused   bool   // the bridge is disconnected for a reason that waiting does not remove; see isRefusal
 	Trouble   string // why the bridge is disconnected or cannot forward some messages
 }
 
@@ -244,7 +246,7 @@ func (b *Bridge) State() State {
 // run connects and reconnects with backoff until ctx is done or MaxAttempts is reached.
 func (b *Bridge) run(ctx context.Context) {
 	delay, attempts, lastLogged := b.terms.InitialDelay, 0, ""
-	b.setState("connecting for the first time", false)
+	b.setState(errors.New("connecting for the first time"))
 	logging.BridgeConnecting.Log(b.near.Logger, b.near.Name, b.far.URL)
 	for {
 		began := time.Now()
@@ -263,7 +265,7 @@ func (b *Bridge) run(ctx context.Context) {
 			delay, attempts = b.terms.InitialDelay, 0
 		}
 		if b.terms.MaxAttempts > 0 && attempts >= b.terms.MaxAttempts {
-			b.setState("stopped reconnecting after "+errText(err), false)
+			b.setState(fmt.Errorf("stopped reconnecting after %w", err))
 			b.near.Logger.Warn("Stopped reconnecting to a remote broker: maxReconnectAttempts is reached", "connector", b.terms.Name, "url", b.far.URL, "attempts", attempts)
 			return
 		}
@@ -285,13 +287,13 @@ func errText(err error) string {
 	return err.Error()
 }
 
-// setState records whether the bridge is connected, and the reason if it is not.
-func (b *Bridge) setState(problem string, connected bool) {
+// setState records why the bridge is disconnected. nil means that it is connected.
+func (b *Bridge) setState(problem error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := &b.mu.state
-	if s.Connected != connected || s.Since.IsZero() {
+	if connected := problem == nil; s.Connected != connected || s.Since.IsZero() {
 		s.Connected, s.Since = connected, time.Now()
 	}
-	s.Trouble = problem
+	s.Trouble, s.Refused = errText(problem), isRefusal(problem)
 }

@@ -2,7 +2,11 @@ package bridge
 
 import (
 	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +15,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -419,6 +424,26 @@ func TestSameName(t *testing.T) {
 	near.awaitTrouble(errSameName.Error())
 	alone.connect(alone)
 	alone.awaitTrouble(errSelf.Error())
+	if !near.network.Bridges()[0].Refused || !alone.network.Bridges()[0].Refused {
+		t.Error("the conflict of names counts as an outage")
+	}
+}
+
+func TestOutageIsNoRefusal(t *testing.T) {
+	down := &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+	stopping := &peer.Refused{Class: "org.apache.activemq.broker.BrokerStoppedException"}
+	for err, want := range map[error]bool{
+		down: false, stopping: false, context.DeadlineExceeded: false, &brokenError{peer.ErrClosed}: false,
+		errors.Join(down, stopping): false,
+		errors.Join(down, stopping, fmt.Errorf("third: %w", &peer.Refused{Class: "java.lang.SecurityException"})): true,
+		&peer.Refused{Class: "javax.jms.InvalidClientIDException"}:                                                true,
+		fmt.Errorf("TLS: %w", &tls.CertificateVerificationError{Err: errors.New("expired")}):                      true,
+		&net.OpError{Op: "remote error", Err: errors.New("bad certificate")}:                                      true,
+	} {
+		if got := isRefusal(err); got != want {
+			t.Errorf("%v: got %v, want %v", err, got, want)
+		}
+	}
 }
 
 func TestTwoRemoteBrokersWithOneName(t *testing.T) {

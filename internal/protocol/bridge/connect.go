@@ -2,8 +2,10 @@ package bridge
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,19 +30,40 @@ type brokenError struct{ err error }
 func (e *brokenError) Error() string { return e.err.Error() }
 func (e *brokenError) Unwrap() error { return e.err }
 
+// A nameConflict is the error of a bridge whose brokers or connectors cannot be told apart.
+type nameConflict struct{ error }
+
+// isRefusal reports whether a bridge has failed because one broker does not accept the other's login, name or
+// certificate. Other failures mean that the remote broker is unreachable, or is not serving at present.
+func isRefusal(err error) bool {
+	switch err := err.(type) {
+	case nameConflict, *tls.CertificateVerificationError:
+		return true
+	case *peer.Refused:
+		return strings.HasSuffix(err.Class, "SecurityException") || strings.HasSuffix(err.Class, "InvalidClientIDException")
+	case *net.OpError:
+		return err.Op == "remote error" // a TLS alert
+	case interface{ Unwrap() []error }: // one error for each address
+		return slices.ContainsFunc(err.Unwrap(), isRefusal)
+	case interface{ Unwrap() error }:
+		return isRefusal(err.Unwrap())
+	}
+	return false
+}
+
 // runOnce connects and forwards messages until a connection fails or ctx is done.
 func (b *Bridge) runOnce(ctx context.Context) error {
 	defer b.near.registry.vacate(b)
 	flows, err := b.connect(ctx)
 	if err != nil {
-		b.setState(err.Error(), false)
+		b.setState(err)
 		return err
 	}
 	far := flows[0].remote.Broker()
 	b.mu.Lock()
 	b.mu.state.Broker, b.mu.flows = far.BrokerName, flows
 	b.mu.Unlock()
-	b.setState("", true)
+	b.setState(nil)
 	logging.BridgeEstablished.Log(b.near.Logger, b.near.Name, b.far.URL, far.BrokerName)
 	for _, f := range flows {
 		f.start()
@@ -68,7 +91,7 @@ func (b *Bridge) runOnce(ctx context.Context) error {
 	}
 	b.mu.flows = nil
 	b.mu.Unlock()
-	b.setState(errText(err), false)
+	b.setState(err)
 	logging.BridgeStopped.Log(b.near.Logger, b.near.Name, far.BrokerName)
 	return &brokenError{err}
 }
@@ -214,7 +237,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	}
 	if err != nil {
 		f.remote.Break(err)
-		return err
+		return nameConflict{err}
 	}
 	near := peer.Options{Handle: f.handler(inward), Inactivity: -1, Budget: b.near.Budget, Stage: budget.Forward,
 		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues + t.clusterProperties(clusterOf(remote), there)},
