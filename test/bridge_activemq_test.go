@@ -42,7 +42,7 @@ func startNetwork(ctx context.Context, t *testing.T, nodes int) *network {
 	n.neighbour.Args = []string{"-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", classes, "Neighbour", port, filepath.Join(n.neighbour.Dir, "kahadb")}
 	proc.Cleanup(t, []*proc.Node{n.neighbour})
 	n.cluster = proc.New(t, proc.Setup{Nodes: nodes, OpenWire: true, Elements: `<destinationPolicy><policyMap><policyEntries><policyEntry queue=">">
-		<networkBridgeFilterFactory><conditionalNetworkBridgeFilterFactory replayWhenNoConsumers="true"/></networkBridgeFilterFactory>
+		<networkBridgeFilterFactory><conditionalNetworkBridgeFilterFactory replayWhenNoConsumers="true" replayDelay="0"/></networkBridgeFilterFactory>
 	</policyEntry></policyEntries></policyMap></destinationPolicy><networkConnectors>
 		<networkConnector name="both" duplex="true" uri="static:(tcp://` + n.proxy.address + `)?initialReconnectDelay=50&amp;maxReconnectDelay=500"/>
 	</networkConnectors>`})

@@ -95,9 +95,9 @@ var policyKeys = []Key{
 	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Without: "between Quorate clusters",
 		set: explicitBoolean(func(t *target) *policy.Replay { return &t.policy.Replay }),
 		Doc: "Whether a message from another broker returns to that broker's consumers if no local consumer selects it. With `true`, messages also return to ActiveMQ and Quorate 0.4, while the local queue has no consumer. With `false`, they wait for a local consumer."}),
-	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "0",
+	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "5s",
 		set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.ReplayDelay }, 0, maxPolicyDuration)),
-		Doc: "Delay between the close of a local consumer and the return of the messages that it selects."}),
+		Doc: "Delay between the close of a local consumer and the return of the messages that it selects. It keeps a backlog in place while a consumer closes and reopens."}),
 
 	policyFlag("prioritizedMessages", "false", func(p *policy.Policy) *bool { return &p.Prioritized },
 		"Whether messages are delivered by priority, from 9 down to 0. Otherwise they are delivered in order of arrival."),

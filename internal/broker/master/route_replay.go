@@ -18,7 +18,8 @@ import (
 // message would be stranded if its consumer moved there. A replay therefore returns the messages that no consumer here
 // selects, as ActiveMQ's conditionalNetworkBridgeFilterFactory does for a queue without consumers.
 
-// A replayState belongs to a queue from which a bridge fetches messages for a consumer.
+// A replayState belongs to a queue from which a bridge fetches messages for a consumer. It outlasts the bridge's
+// subscription, or a remote consumer that closes and reopens would restart the replayDelay each time.
 type replayState struct {
 	// Only the shard uses these fields.
 	outdated bool                  // the consumers or the policy have changed
@@ -116,10 +117,6 @@ func (b *mailbox) replay(now int64) {
 		return
 	}
 	routes := slices.DeleteFunc(slices.Clone(b.consumers()), func(l *source) bool { return !l.added || l.sub.replay == nil })
-	if len(routes) == 0 {
-		b.replays = nil
-		return
-	}
 	r.outdated = false
 	b.updateClaims(now)
 	k := r.summarize(now)

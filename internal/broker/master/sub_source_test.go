@@ -260,7 +260,7 @@ func TestDeclinedMessagesAreBounded(t *testing.T) {
 
 func TestDeclineOutlastsTheEndOfAReplay(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Replay = policy.ReplayAlways })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(replayAtOnce)}
 	})
 	bridge, q := r.connect(""), queueNamed("q")
 	s := bridge.subscribe(broker.Spec{Destination: q, Via: "[east]", Selector: "far IS NULL", Replay: "TRUE"})
@@ -274,7 +274,7 @@ func TestDeclineOutlastsTheEndOfAReplay(t *testing.T) {
 // Two brokers that each reach a third one directly and through the other must not exchange its backlog without end.
 func TestReplayTakesTheShortestRoute(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Replay = policy.ReplayAlways })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(replayAtOnce)}
 	})
 	direct, detour, q := r.connect(""), r.connect(""), queueNamed("q")
 	s := direct.subscribe(broker.Spec{Destination: q, Via: "[east]", Prefetch: 1, Selector: "FALSE", Replay: "JMSType IS NULL"})
@@ -307,7 +307,7 @@ func TestReplayTakesTheShortestRouteForItsSelector(t *testing.T) {
 
 func testShortestRoute(t *testing.T, wanted string) {
 	r := newRig(t, func(c *Config) {
-		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Replay = policy.ReplayAlways })}
+		c.Policies.Default = &policy.Entry{Policy: policyWith(replayAtOnce)}
 	})
 	direct, detour, q := r.connect(""), r.connect(""), queueNamed("q")
 	route := func(c *client, via, test string) *subscription {

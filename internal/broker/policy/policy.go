@@ -172,8 +172,8 @@ type Advise struct {
 func Default() Policy {
 	return Policy{
 		QueuePrefetch: 1000, TopicPrefetch: 32767, DurableTopicPrefetch: 100, QueueBrowserPrefetch: 500,
-		UseConsumerPriority: true,
-		MaxRedeliveries:     6, RedeliveryBackOff: 1,
+		UseConsumerPriority: true, ReplayDelay: 5 * time.Second,
+		MaxRedeliveries: 6, RedeliveryBackOff: 1,
 		DeadLetter: DeadLetter{
 			Kind: DeadLetterShared, Queue: "ActiveMQ.DLQ",
 			QueuePrefix: "ActiveMQ.DLQ.Queue.", TopicPrefix: "ActiveMQ.DLQ.Topic.",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
@@ -73,6 +74,10 @@ func startWith(t *testing.T, cfg master.Config, frame int) *testBroker {
 	t.Helper()
 	name := cfg.Name
 	cfg.Statistics.BrokerID = fmt.Sprint("cluster", lastCluster.Add(1))
+	if cfg.Policies.Default == nil {
+		cfg.Policies.Default = &policy.Entry{Policy: policy.Default()}
+		cfg.Policies.Default.Policy.ReplayDelay = 0 // these tests run in real time
+	}
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.cluster.Store(&cfg.Statistics.BrokerID)
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
