@@ -120,8 +120,9 @@ type Destinations interface {
 	TempDestination(kind message.Kind, name string) (message.Destination, error)
 
 	// MirrorTemp is TempDestination for a bridge. via lists the brokers from the destination's owner to this one, as Spec.Via
-	// does. The advisory has that path, so that the mirror does not return to one of those brokers.
-	MirrorTemp(d message.Destination, via string) error
+	// does. The advisory has that path, so that the mirror does not return to one of those brokers. owner is the
+	// property OwnerKey of the advisory that announced d to the bridge, or 0.
+	MirrorTemp(d message.Destination, via string, owner int64) error
 
 	// CheckTemp returns an error of KindInvalidDestination if d is a temporary destination that does not
 	// exist. Shortly after a failover it accepts a destination that its owner may create again, as Send

@@ -76,3 +76,7 @@ func WithoutHopFilters(text string) string {
 	}
 	return strings.TrimSpace(text) // a line break precedes the filters if the selector ends with a comment
 }
+
+// OwnerKey is the property of a temporary destination's advisory that identifies the user of its owner. The value is a
+// long that is equal at all brokers. A mirror has the value of its original. A broker without logins sets none.
+const OwnerKey = "ownerKey"

@@ -144,7 +144,7 @@ func TestBridgeNeedsItsGrant(t *testing.T) {
 	f.wantRefusal("a name of another connection", err)
 
 	bridge := f.connect("root", asBridge)
-	f.must(bridge.MirrorTemp(message.Destination{Kind: message.TempQueue, Name: name}, "[far]"))
+	f.must(bridge.MirrorTemp(message.Destination{Kind: message.TempQueue, Name: name}, "[far]", 0))
 	bridge.Close()
 	impostor := f.connect("ann", broker.ConnInfo{Protocol: "openwire+12", ID: "ID:far-1"})
 	if _, err := impostor.TempDestination(message.TempQueue, name); broker.KindOf(err) != broker.KindInUse {
@@ -152,6 +152,13 @@ func TestBridgeNeedsItsGrant(t *testing.T) {
 	}
 	_, err = impostor.TempDestination(message.TempQueue, "ID:far-1:2")
 	f.must(err)
+
+	// The bridge has named no owner. A failover client would ignore a refusal, so it must reconnect until the mirror ends.
+	impostor.Close()
+	returning := f.connect("ann", broker.ConnInfo{Protocol: "openwire+12", ID: "ID:far-1", Resumes: true})
+	if _, err := returning.TempDestination(message.TempQueue, name); broker.KindOf(err) != broker.KindUnknown {
+		t.Errorf("a failover client: got %v, want a reconnect", err)
+	}
 }
 
 func TestBridgeEndsWithItsGrant(t *testing.T) {

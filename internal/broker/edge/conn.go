@@ -253,8 +253,8 @@ func (c *line) TempDestination(kind message.Kind, name string) (message.Destinat
 	return c.createTemp(relaywire.TempRequest{Kind: kind, Name: name})
 }
 
-func (c *line) MirrorTemp(d message.Destination, via string) error {
-	_, err := c.createTemp(relaywire.TempRequest{Kind: d.Kind, Name: d.Name, Via: via})
+func (c *line) MirrorTemp(d message.Destination, via string, owner int64) error {
+	_, err := c.createTemp(relaywire.TempRequest{Kind: d.Kind, Name: d.Name, Via: via, Owner: owner})
 	return err
 }
 

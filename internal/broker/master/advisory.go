@@ -136,7 +136,7 @@ func (p *properties) addIdentifiers(e *Event) {
 	if e.Message != nil {
 		p.text("orignalMessageId", e.Message.ID)
 	}
-	c, via := e.Conn, e.via
+	c, via := e.Conn, e.origin.via
 	if e.Consumer != nil {
 		p.consumer(e.Consumer)
 		c, via = e.Consumer.conn, e.Consumer.spec.Via
@@ -153,6 +153,9 @@ func (p *properties) addIdentifiers(e *Event) {
 		p.text("clientId", e.Durable.Client)
 	}
 	p.text("producerId", e.Producer)
+	if e.origin.owner != 0 {
+		*p = append(*p, message.Property{Name: broker.OwnerKey, Value: e.origin.owner})
+	}
 	if c != nil {
 		p.text("brokerPath", cmp.Or(via, c.Info().Via))
 		p.text("connectionId", c.ID())
@@ -255,9 +258,9 @@ type Event struct {
 	Limit       string
 	Used        int64
 
-	update     bool   // repeats an earlier ConsumerAdded; see announceDemand
-	replays    bool   // publishes nothing but the replay for Consumer
-	via        string // the path of a mirrored temporary destination
+	update     bool       // repeats an earlier ConsumerAdded; see announceDemand
+	replays    bool       // publishes nothing but the replay for Consumer
+	origin     tempOrigin // of a temporary destination
 	bridge     *bridgePeer
 	virtual    *virtualConsumer // in place of Consumer, if Destination is a virtual destination
 	dispatched chan struct{}    // not nil in a barrier, which publishes nothing; see advisor.awaitDispatch

@@ -1,6 +1,9 @@
 package master
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -32,4 +35,25 @@ func (c *localConn) mayNameTemp(name string) error {
 		return nil
 	}
 	return c.mayBridge()
+}
+
+// ownerKey returns the broker.OwnerKey of the connection's user, or 0 without a login. As in mayReplace, a guest differs
+// from the authenticated user of the same name.
+func (c *localConn) ownerKey() int64 {
+	p := c.Principal.Load()
+	if p == nil {
+		return 0
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%t %s", p.User.Proven(), p.User.User))
+	return int64(binary.BigEndian.Uint64(sum[:]))
+}
+
+// mayUnpark reports whether c may continue a parked mirror with its messages. A bridge must have the user of the bridge that
+// made the mirror. A client must have the user of the original's owner, which only that bridge can have stated.
+func (c *localConn) mayUnpark(o *ownership) bool {
+	if c.Info().Via != "" {
+		return c.mayReplace(o.conn.Load())
+	}
+	origin := o.origin.Load()
+	return origin != nil && origin.owner != 0 && origin.owner == c.ownerKey()
 }

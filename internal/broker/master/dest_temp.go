@@ -30,18 +30,28 @@ func (c *localConn) TempDestination(kind message.Kind, name string) (message.Des
 	return c.createTemp(relaywire.TempRequest{Kind: kind, Name: name})
 }
 
-func (c *localConn) MirrorTemp(d message.Destination, via string) error {
-	_, err := c.createTemp(relaywire.TempRequest{Kind: d.Kind, Name: d.Name, Via: via})
+func (c *localConn) MirrorTemp(d message.Destination, via string, owner int64) error {
+	_, err := c.createTemp(relaywire.TempRequest{Kind: d.Kind, Name: d.Name, Via: via, Owner: owner})
 	return err
 }
 
+// A tempOrigin is what a bridge states about the original of a mirror; see Conn.MirrorTemp. It is zero for a client.
+type tempOrigin struct {
+	via   string
+	owner int64
+}
+
 func (c *localConn) createTemp(want relaywire.TempRequest) (message.Destination, error) {
-	if c.Info().Via == "" || len(want.Via) > maxTempPath {
-		want.Via = ""
+	var origin tempOrigin
+	if c.Info().Via != "" {
+		origin = tempOrigin{via: want.Via, owner: want.Owner}
 	}
-	d, err := c.registerTemp(want.Kind, want.Name, want.Via)
+	if len(origin.via) > maxTempPath {
+		origin.via = ""
+	}
+	d, err := c.registerTemp(want.Kind, want.Name, origin)
 	if c.awaitsMirror(d, err) && timing.Sleep(c.Ctx, mirrorPause) == nil {
-		if d, err = c.registerTemp(want.Kind, want.Name, want.Via); c.awaitsMirror(d, err) {
+		if d, err = c.registerTemp(want.Kind, want.Name, origin); c.awaitsMirror(d, err) {
 			if c.master.host.ShouldLog("mirror") {
 				c.master.cfg.Logger.Warn("A client must reconnect: its previous broker still has its temporary destination", "destination", broker.Clip(d.String()), "remote", c.Info().Remote)
 			}
@@ -61,7 +71,7 @@ const (
 
 // awaitsMirror reports whether err refuses a failover client its temporary destination, because a bridge still mirrors
 // it. The client would ignore that error and receive no reply. It must not replace the mirror, since anyone can claim a
-// name. A bridge may never return, so a mirror keeps the client away for a limited time.
+// name. The previous broker may never delete the original, so a mirror keeps the client away for a limited time.
 func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 	if broker.KindOf(err) != broker.KindInUse || !c.Info().Resumes || c.Info().Via != "" {
 		return false
@@ -70,10 +80,11 @@ func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	x := reg.temps[d]
-	if parked := c.master.detached.parkedLocked(d); x == nil && parked != nil {
-		x = parked
-	} else if x == nil || tempOwner(x).Info().Via == "" {
-		return x == nil
+	if x == nil {
+		return true // the mirror has just ended, or is parked for a limited time
+	}
+	if tempOwner(x).Info().Via == "" {
+		return false
 	}
 	o := ownershipOf(x)
 	if o.firstRefusal.IsZero() { // the client stops at its first refusal, so the time starts for all its destinations
@@ -87,7 +98,7 @@ func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 	return now.Sub(o.firstRefusal) < maxMirrorWait
 }
 
-func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.Destination, error) {
+func (c *localConn) registerTemp(kind message.Kind, name string, origin tempOrigin) (message.Destination, error) {
 	const op = "create temporary destination"
 	if err := c.usable(op); err != nil {
 		return message.Destination{}, err
@@ -112,11 +123,11 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if x := reg.temps[d]; x != nil {
-		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, via, x) {
+		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, origin, x) {
 			return d, broker.Errorf(broker.KindInUse, op, "%s belongs to another connection", d)
 		}
-		if old := ownershipOf(x).via.Load(); old != nil && *old != via { // the client of a mirror has moved to another broker
-			c.announceTempLocked(d, via, x)
+		if old := ownershipOf(x).origin.Load(); old != nil && *old != origin { // the client of a mirror has moved to another broker
+			c.announceTempLocked(d, origin, x)
 		}
 		return d, nil
 	}
@@ -124,7 +135,7 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 		return d, broker.Errorf(broker.KindResourceLimit, op, "cannot create %s: the limit is %d temporary destinations per connection, and this connection has %d", d, maxTemps, n)
 	}
 	if from := c.parkedByLocked(d); from != nil {
-		return d, c.unparkLocked(op, d, via, from)
+		return d, c.unparkLocked(op, d, origin, from)
 	}
 	if c.mayBridge() != nil && c.master.detached.parkedLocked(d) != nil {
 		return d, broker.Errorf(broker.KindInUse, op, "%s belongs to a bridge that is disconnected", d)
@@ -137,13 +148,13 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 		reg.resources.release(&taken)
 		return d, broker.ClosedError(op)
 	}
-	c.announceTempLocked(d, via, c.master.temps.addLocked(d, c.main, taken))
+	c.announceTempLocked(d, origin, c.master.temps.addLocked(d, c.main, taken))
 	return d, nil
 }
 
-// announceTempLocked records the path of a temporary destination that c has just acquired, and emits its advisory.
-func (c *localConn) announceTempLocked(d message.Destination, via string, temp any) {
-	ownershipOf(temp).via.Store(&via)
+// announceTempLocked records the origin of a temporary destination that c has just acquired, and emits its advisory.
+func (c *localConn) announceTempLocked(d message.Destination, origin tempOrigin, temp any) {
+	ownershipOf(temp).origin.Store(&origin)
 	c.master.observe(ownershipOf(temp).added(d))
 }
 
@@ -294,17 +305,20 @@ const unknownOwner = ""
 // registry's lock, when the destination is detached or taken over.
 type ownership struct {
 	conn         atomic.Pointer[localConn]
-	carriedOver  atomic.Bool            // the destination was detached or handed over with all its messages
-	persistent   atomic.Bool            // a persistent message was routed to the queue
-	via          atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
-	firstRefusal time.Time              // when its returning client was first refused; guarded by the registry's lock
+	carriedOver  atomic.Bool                // the destination was detached or handed over with all its messages
+	persistent   atomic.Bool                // a persistent message was routed to the queue
+	origin       atomic.Pointer[tempOrigin] // nil if it was never announced
+	firstRefusal time.Time                  // when its returning client was first refused; guarded by the registry's lock
 }
 
 // added returns the event for the creation of the destination d.
 func (o *ownership) added(d message.Destination) Event {
 	e := Event{Kind: DestinationAdded, Destination: d, Conn: o.conn.Load()}
-	if via := o.via.Load(); via != nil {
-		e.via = *via
+	if origin := o.origin.Load(); origin != nil {
+		e.origin = *origin
+	}
+	if e.Conn.Info().Via == "" {
+		e.origin.owner = e.Conn.ownerKey()
 	}
 	return e
 }
@@ -333,8 +347,8 @@ func (c *localConn) endTempWithConn(d message.Destination) {
 	}
 }
 
-// parkMirror keeps the messages of a bridge's temporary queue for the next bridge of the same user, and reports whether it did.
-// The name becomes free for the users that pass mayBridge, because the requester may fail over to this broker.
+// parkMirror keeps the messages of a bridge's temporary queue for the next bridge of the same user, or for the requester
+// if it fails over to this broker. The name also becomes free for the users that pass mayBridge. parkMirror reports whether it kept them.
 func (c *localConn) parkMirror(dest message.Destination) bool {
 	inGrace, reg := c.master.temps.inGrace(), &c.master.registry
 	reg.mu.Lock()
@@ -367,11 +381,8 @@ func (ds *detached) parkedLocked(dest message.Destination) *mailbox {
 
 // parkedByLocked returns the detached client whose parked queue c may continue, or nil.
 func (c *localConn) parkedByLocked(dest message.Destination) *detachedClient {
-	if c.Info().Via == "" {
-		return nil
-	}
 	for _, d := range c.master.detached.clients {
-		if d.parked[dest] != nil && c.mayReplace(d.conn) {
+		if box := d.parked[dest]; box != nil && c.mayUnpark(box.owner) {
 			return d
 		}
 	}
@@ -379,7 +390,7 @@ func (c *localConn) parkedByLocked(dest message.Destination) *detachedClient {
 }
 
 // unparkLocked registers a parked queue again, with c as its owner.
-func (c *localConn) unparkLocked(op string, dest message.Destination, via string, from *detachedClient) error {
+func (c *localConn) unparkLocked(op string, dest message.Destination, origin tempOrigin, from *detachedClient) error {
 	if !own(c, &c.mu.temps, dest) {
 		return broker.ClosedError(op)
 	}
@@ -387,7 +398,7 @@ func (c *localConn) unparkLocked(op string, dest message.Destination, via string
 	delete(from.parked, dest)
 	box.owner.conn.Store(c.main)
 	c.master.registry.temps[dest] = box
-	c.announceTempLocked(dest, via, box)
+	c.announceTempLocked(dest, origin, box)
 	return nil
 }
 
@@ -410,7 +421,7 @@ func (c *localConn) detachTemp(dest message.Destination) bool {
 // takeOverTempLocked makes c the owner of an existing temporary destination, if the destination is
 // detached from an earlier connection of the same client, or is reserved. It reports whether it
 // did.
-func (c *localConn) takeOverTempLocked(dest message.Destination, via string, temp any) bool {
+func (c *localConn) takeOverTempLocked(dest message.Destination, origin tempOrigin, temp any) bool {
 	ds := &c.master.detached
 	d := ds.holder(tempOwner(temp))
 	if d == nil {
@@ -426,7 +437,7 @@ func (c *localConn) takeOverTempLocked(dest message.Destination, via string, tem
 	delete(d.temps, dest)
 	ownershipOf(temp).conn.Store(c.main)
 	if reserved {
-		c.announceTempLocked(dest, via, temp)
+		c.announceTempLocked(dest, origin, temp)
 	}
 	return true
 }

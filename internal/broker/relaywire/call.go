@@ -158,9 +158,10 @@ type BranchNumbers struct {
 
 // A TempRequest asks for a temporary destination.
 type TempRequest struct {
-	Kind message.Kind
-	Name string
-	Via  string `cbor:",omitempty"` // see Conn.MirrorTemp
+	Kind  message.Kind
+	Name  string
+	Via   string `cbor:",omitempty"` // see Conn.MirrorTemp
+	Owner int64  `cbor:",omitempty"` // likewise
 }
 
 // RetainedTopics is the result of the call RetainedTopics.

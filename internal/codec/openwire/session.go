@@ -100,6 +100,13 @@ type DestinationInfo struct {
 	BrokerPath    []*BrokerID
 }
 
+// OwnerKey returns the number that identifies the user who owns a temporary destination, or 0. Only Quorate's bridges
+// exchange it. They use the field Timeout, which has no meaning when a destination is added.
+func (x *DestinationInfo) OwnerKey() int64 { return x.Timeout }
+
+// SetOwnerKey sets the result of OwnerKey.
+func (x *DestinationInfo) SetOwnerKey(key int64) { x.Timeout = key }
+
 // Type returns TypeDestinationInfo.
 func (x *DestinationInfo) Type() Type { return TypeDestinationInfo }
 

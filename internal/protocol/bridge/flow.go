@@ -74,13 +74,13 @@ type flow struct {
 		advisedOnce    bool      // the target has sent an advisory
 		informed       bool      // the flow knows the target's subscribers, or needs none
 		replay         replay
-		byNumber       map[int64]*demand                     // by subscription number
-		temps          map[wire.Destination][]*wire.BrokerID // temporary destinations of the target, mirrored at the source, with their broker paths
-		deletedTemps   map[wire.Destination]struct{}         // temps that are deleted at the target but not yet at the source
-		mirrored       map[wire.Destination]bool             // temps that the flow has created at the source; false after a refusal
-		answerable     map[wire.Destination]bool             // all temporary destinations of the target; see noteReplyAddress
-		connections    map[string]bool                       // see watchConnections
-		inheriting     bool                                  // notifyClaimants is adding a consumer
+		byNumber       map[int64]*demand             // by subscription number
+		temps          map[wire.Destination]original // temporary destinations of the target, mirrored at the source
+		deletedTemps   map[wire.Destination]struct{} // temps that are deleted at the target but not yet at the source
+		mirrored       map[wire.Destination]bool     // temps that the flow has created at the source; false after a refusal
+		answerable     map[wire.Destination]bool     // all temporary destinations of the target; see noteReplyAddress
+		connections    map[string]bool               // see watchConnections
+		inheriting     bool                          // notifyClaimants is adding a consumer
 		ending         bool
 		idle           chan struct{} // if not nil, closed when no message is in flight
 		empty          chan struct{} // if not nil, closed when the flow has no subscription
@@ -92,7 +92,7 @@ func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.warned = map[string]bool{}
 	f.mu.last, f.mu.relistAgain, f.mu.connections = firstDemand-1, map[*peer.Peer]bool{}, map[string]bool{}
-	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
+	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination]original{}, map[wire.Destination]struct{}{}
 	f.mu.mirrored, f.mu.answerable, f.advised = map[wire.Destination]bool{}, map[wire.Destination]bool{}, make(chan struct{}, 1)
 	return f
 }
@@ -285,6 +285,12 @@ func (f *flow) acknowledge(at *peer.Peer, consumer *wire.ConsumerID, dest *wire.
 	_ = at.Send(a, nil) // if the connection has closed, the message is redelivered
 }
 
+// An original describes the temporary destination that a mirror stands for.
+type original struct {
+	path  []*wire.BrokerID // from its broker to the target
+	owner int64            // see broker.OwnerKey
+}
+
 // mirrorTemp mirrors the creation or deletion of a temporary destination of the target at the
 // source, so that replies can be sent to it. mu is held.
 func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
@@ -293,7 +299,11 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 		return
 	}
 	if info.OperationType == wire.AddDestination && f.mu.demands.reachable(info.BrokerPath) { // a new path can end a mirror
-		f.mu.temps[*d] = append(info.BrokerPath, f.toID)
+		o := original{path: append(info.BrokerPath, f.toID)}
+		if f.negotiated {
+			o.owner = info.OwnerKey()
+		}
+		f.mu.temps[*d] = o
 		f.mu.demands.replyTopics[*d] = isTopic(*d)
 		delete(f.mu.deletedTemps, *d)
 		f.createMirror(d)
@@ -306,9 +316,11 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 // createMirror creates a destination at the source if it is a temporary destination of the target. That fails while
 // another connection has the name, such as the bridge of a second route. mu is held.
 func (f *flow) createMirror(d *wire.Destination) {
-	if path := f.mu.temps[*d]; path != nil && !f.belongsToSource(d) {
+	if o, exists := f.mu.temps[*d]; exists && !f.belongsToSource(d) {
 		f.mu.mirrored[*d] = true
-		_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: path}, func(err error) {
+		info := &wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: o.path}
+		info.SetOwnerKey(o.owner)
+		_ = f.from.Send(info, func(err error) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if err != nil && f.reverse != nil && f.mu.mirrored[*d] {

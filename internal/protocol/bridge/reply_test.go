@@ -370,7 +370,7 @@ func TestMirrorIsRestoredAtActiveMQ(t *testing.T) {
 		f.reverse, f.to = back, back.from
 		close(f.joined)
 		live, deleted := wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}, wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:2"}
-		back.mu.temps[live], back.mu.temps[deleted], back.mu.deletedTemps[deleted] = []*wire.BrokerID{{}}, []*wire.BrokerID{{}}, struct{}{}
+		back.mu.temps[live], back.mu.temps[deleted], back.mu.deletedTemps[deleted] = original{path: []*wire.BrokerID{{}}}, original{path: []*wire.BrokerID{{}}}, struct{}{}
 		f.mu.demands = newTable(f.terms, "near", "near-id", nil)
 		subscription := &demand{info: wire.ConsumerInfo{Destination: &live}}
 		subscription.phase, back.mu.demands.byName[live] = opening, []*demand{subscription}
@@ -384,4 +384,67 @@ func TestMirrorIsRestoredAtActiveMQ(t *testing.T) {
 			t.Error("later brokers do not learn of the subscription again")
 		}
 	})
+}
+
+// With permissions, only the requester's user gets a parked mirror, together with the replies that wait in it.
+func TestRequesterFailsOverToItsParkedMirror(t *testing.T) {
+	t.Parallel()
+	guard := guardFor([]string{">"})
+	guard.Permissions.Entries[0].Write = []string{"net"}
+	guard.Login.(*access.Users).Add("other", "other", "hr")
+	login := func(t *Terms) { t.User, t.Password, t.RemoteUser, t.RemotePassword = "net", "net", "net", "net" }
+	for _, route := range []string{"duplex from west", "duplex from east", "two hops"} {
+		t.Run(route, func(t *testing.T) {
+			guarded := func(name string) *testBroker {
+				return startWith(t, master.Config{Name: name, Access: func() *access.Guard { return guard }, Limits: master.Limits{Reconnect: timeout}}, 0)
+			}
+			west, east := guarded("west"), guarded("east")
+			switch route {
+			case "duplex from west":
+				west.connect(east, duplex, login)
+			case "duplex from east":
+				east.connect(west, duplex, login)
+			default:
+				hub := guarded("hub")
+				hub.connect(west, duplex, twoHops, login)
+				east.connect(hub, duplex, twoHops, login)
+			}
+			testFailoverToMirror(t, west, east)
+		})
+	}
+}
+
+func testFailoverToMirror(t *testing.T, west, east *testBroker) {
+	id, d := &wire.ConnectionID{Value: "ID:requester"}, &wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}
+	create := func(at *testBroker, user string) (*peer.Peer, error) {
+		p, err := peer.Open(at.ctx(), at.dial(), peer.Options{Login: wire.ConnectionInfo{ConnectionID: id, UserName: user, Password: user}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(p.Close)
+		return p, p.Ask(at.ctx(), &wire.DestinationInfo{ConnectionID: id, Destination: d})
+	}
+	exists := func() bool {
+		return slices.ContainsFunc(east.Broker.Destinations(), func(o master.DestinationStats) bool { return o.Destination.Name == d.Name })
+	}
+	if _, err := create(west, "hr"); err != nil {
+		t.Fatal(err)
+	}
+	east.await("the mirror", exists)
+	responder := east.app("")
+	east.send(responder, "/remote-temp-queue/"+d.Name, "1")
+	disconnect(east, west)
+	east.await("the mirror to be parked", func() bool { return !exists() })
+
+	other, err := create(east, "other")
+	if err == nil {
+		t.Fatal("another user has taken the name")
+	}
+	other.Close()
+	east.await("the end of that connection", func() bool { return !east.Broker.HasClient(id.Value) })
+	if _, err := create(east, "hr"); err != nil {
+		t.Fatal(err)
+	}
+	east.send(responder, "/remote-temp-queue/"+d.Name, "2")
+	east.awaitDepth("temp-queue://"+d.Name, 2)
 }

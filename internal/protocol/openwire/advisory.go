@@ -24,7 +24,11 @@ func advisoryStructure(m *message.Message) wire.Data {
 	connection, path := &wire.ConnectionID{Value: stringProperty(m, "connectionId")}, parsePath(stringProperty(m, "brokerPath"))
 	switch event := stringProperty(m, "event"); event {
 	case "DestinationAdded":
-		return &wire.DestinationInfo{ConnectionID: connection, Destination: advisoryDestination(m), BrokerPath: path}
+		info := &wire.DestinationInfo{ConnectionID: connection, Destination: advisoryDestination(m), BrokerPath: path}
+		value, _ := m.Property(broker.OwnerKey)
+		key, _ := value.(int64)
+		info.SetOwnerKey(key)
+		return info
 	case "DestinationRemoved":
 		return &wire.DestinationInfo{ConnectionID: connection, Destination: advisoryDestination(m), OperationType: wire.RemoveDestination, BrokerPath: path}
 	case "ConnectionStarted":

@@ -83,6 +83,7 @@ func (c *connection) agreeOnIDs(stated *wire.BrokerID, remote broker.Neighbour) 
 func (c *connection) ownID() string { return cmp.Or(c.pathID, c.opt.BrokerID) }
 
 // hideLineages removes the lineages from the paths in a message or an advisory, unless the client has negotiated them.
+// Such a client does not expect an owner key either.
 func (o *outgoing) hideLineages(d wire.Data) {
 	if o.negotiated {
 		return
@@ -96,6 +97,7 @@ func (o *outgoing) hideLineages(d wire.Data) {
 		path = d.BrokerPath
 	case *wire.DestinationInfo:
 		path = d.BrokerPath
+		d.SetOwnerKey(0)
 	}
 	for _, id := range path {
 		id.Value = broker.NameOf(id.Value)

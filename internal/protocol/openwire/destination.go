@@ -86,7 +86,11 @@ func (c *connection) destination(l *sessionQueue, r request, info *wire.Destinat
 	case info.OperationType != wire.AddDestination && info.OperationType != wire.RemoveDestination:
 		c.answer(r, invalid("unknown DestinationInfo operation %d", info.OperationType))
 	case d.Kind.IsTemp() && info.OperationType == wire.AddDestination:
-		c.answer(r, c.bc.MirrorTemp(d, formatPath(info.BrokerPath))) // a client has no path
+		var owner int64
+		if c.out.outgoing.negotiated {
+			owner = info.OwnerKey()
+		}
+		c.answer(r, c.bc.MirrorTemp(d, formatPath(info.BrokerPath), owner)) // a client has no path
 	case d.Kind.IsTemp():
 		// The C++ client deletes its temporary destinations at close, without removing their consumers first.
 		c.answer(r, c.bc.ForceDeleteTemp(d))
