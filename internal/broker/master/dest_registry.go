@@ -136,6 +136,9 @@ func (reg *registry) addDurable(id store.QueueID, name string, sub *store.Subscr
 	ms := reg.master
 	b := reg.newMailbox(message.Topics(sub.Topic), id, sub)
 	b.name, b.shard = name, reg.shardOf(name)
+	if b.ofBridge() { // on another shard, the replacement of a subscription could overtake its last messages
+		b.shard = reg.shardOf(sub.Client)
+	}
 	sel, err := parseSelector("load subscription", sub.Selector)
 	if err != nil { // the selector was validated when the subscription was created
 		ms.cfg.Logger.Error("A durable subscription receives no messages: its selector cannot be parsed", "client", sub.Client, "subscription", sub.Name, "err", err)

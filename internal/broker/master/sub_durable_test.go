@@ -507,3 +507,20 @@ func TestBackfillTakesWhatTheSubscriptionWouldHaveReceived(t *testing.T) {
 		c.wantSettled("1")
 	})
 }
+
+// A bridge replaces a subscription while messages arrive. Only one event loop keeps the old one ahead of the new one.
+func TestSubscriptionsOfABridgeShareAShard(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Shards = 4 })
+	a, shards := r.connect("NC_east_inbound_west"), map[*shard]bool{}
+	for _, name := range strings.Split("abcdefghijklmnop", "") {
+		a.subscribe(broker.Spec{Destination: topicNamed(name), DurableName: bridgePrefix + name})
+	}
+	for _, box := range r.b.current().registry.boxes() {
+		if box.ofBridge() {
+			shards[box.shard] = true
+		}
+	}
+	if len(shards) != 1 {
+		t.Errorf("the subscriptions are on %d shards, want 1", len(shards))
+	}
+}
