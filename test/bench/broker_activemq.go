@@ -5,68 +5,82 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
+	"strings"
+	"sync"
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-const activemqJar = "/usr/share/activemq/bin/activemq.jar"
+// activemqVersion is the release of ActiveMQ's broker and of its Java client.
+const activemqVersion = "5.18.3"
 
-// activemq is a single ActiveMQ Classic broker from Debian's package. It uses KahaDB and syncs
-// every write (the default). Clients connect over STOMP, or over OpenWire (see client_quorate.go).
+// activemqClassPath installs ActiveMQ if necessary, and returns its class path.
+var activemqClassPath = sync.OnceValues(func() (string, error) {
+	root, err := proc.Root()
+	if err != nil {
+		return "", err
+	}
+	fetch := exec.Command(filepath.Join(root, "scripts", "beside.sh"))
+	fetch.Env, fetch.Stderr = append(os.Environ(), "ACTIVEMQ="+activemqVersion), os.Stderr
+	path, err := fetch.Output()
+	if err != nil {
+		return "", notInstalledError(fmt.Sprintf("scripts/beside.sh cannot install ActiveMQ; it needs a JDK and Maven: %v", err))
+	}
+	return strings.TrimSpace(string(path)), nil
+})
+
+// activemq is a single ActiveMQ Classic broker. It uses KahaDB and syncs every write (the default).
 // It runs without replicas because this release has no replicated store.
 type activemq struct {
 	processes
-	addr, openwire string
+	listeners map[protocol]string
 }
 
 func (a *activemq) Name() string { return "ActiveMQ, one node" }
 
+func (a *activemq) addresses(p protocol) []string { return []string{a.listeners[p]} }
+
 func (a *activemq) Start(dir string) error {
-	if _, err := os.Stat(activemqJar); err != nil {
-		return notInstalledError("not installed; apt-get install --no-install-recommends activemq")
-	}
-	java, err := exec.LookPath("java")
-	if err != nil {
-		return notInstalledError("no java; apt-get install --no-install-recommends default-jre-headless")
-	}
-	ports, err := proc.Ports(2)
+	classPath, err := activemqClassPath()
 	if err != nil {
 		return err
 	}
-	a.addr, a.openwire = fmt.Sprintf("127.0.0.1:%d", ports[0]), fmt.Sprintf("127.0.0.1:%d", ports[1])
-	conf := filepath.Join(dir, "conf")
-	if err := os.MkdirAll(conf, 0o755); err != nil {
+	protocols := []protocol{openWire, amqp10, mqtt311, stomp}
+	ports, err := proc.Ports(len(protocols))
+	if err != nil {
 		return err
+	}
+	a.listeners = map[protocol]string{}
+	connectors := ""
+	for i, p := range protocols {
+		a.listeners[p] = fmt.Sprintf("127.0.0.1:%d", ports[i])
+		connectors += fmt.Sprintf(`<transportConnector name="%[1]s" uri="%[1]s://%s"/>`, p, a.listeners[p])
 	}
 	xml := fmt.Sprintf(`<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
   xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
   http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
   <broker xmlns="http://activemq.apache.org/schema/core" useJmx="false" brokerName="bench" dataDirectory="%s/data">
     <persistenceAdapter><kahaDB directory="%s/kahadb"/></persistenceAdapter>
-    <transportConnectors>
-      <transportConnector name="stomp" uri="stomp://%s"/>
-      <transportConnector name="openwire" uri="tcp://%s"/>
-    </transportConnectors>
+    <systemUsage><systemUsage><memoryUsage><memoryUsage percentOfJvmHeap="70"/></memoryUsage></systemUsage></systemUsage>
+    <transportConnectors>%s</transportConnectors>
   </broker>
-</beans>`, dir, dir, a.addr, a.openwire)
-	file := filepath.Join(conf, "activemq.xml")
+</beans>`, dir, dir, connectors)
+	file := filepath.Join(dir, "activemq.xml")
 	if err := os.WriteFile(file, []byte(xml), 0o644); err != nil {
 		return err
 	}
-	err = a.start(filepath.Join(dir, "out.log"), nil, java, "-Xms512m", "-Xmx512m",
-		"-Dorg.apache.activemq.UseDedicatedTaskRunner=false", "-Djava.net.preferIPv4Stack=true",
-		"-Dactivemq.home=/usr/share/activemq", "-Dactivemq.base="+dir, "-Dactivemq.conf="+conf, "-Dactivemq.data="+dir+"/data",
-		"-jar", activemqJar, "start", "xbean:file:"+file)
+	// The heap and its share for messages are those of ActiveMQ's distribution.
+	err = a.start(filepath.Join(dir, "out.log"), nil, "java", "-Xms1g", "-Xmx1g", "-Djava.net.preferIPv4Stack=true",
+		"-cp", classPath, "Beside", "serve", file)
 	if err != nil {
 		return err
 	}
-	return waitPort(a.addr, 60*time.Second)
+	return waitPort(a.listeners[stomp], startTimeout) // the connectors start in order
 }
 
 func (a *activemq) Producer(to []destination, window, size int) (producer, error) {
-	c, err := dialStomp(a.addr, "")
+	c, err := dialStomp(a.listeners[stomp], "")
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +88,7 @@ func (a *activemq) Producer(to []destination, window, size int) (producer, error
 }
 
 func (a *activemq) Consumer(queues []string, prefetch int) (consumer, error) {
-	c, err := dialStomp(a.addr, "")
+	c, err := dialStomp(a.listeners[stomp], "")
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +96,7 @@ func (a *activemq) Consumer(queues []string, prefetch int) (consumer, error) {
 }
 
 func (a *activemq) Subscriber(topic, name string, prefetch int) (consumer, error) {
-	c, err := dialStomp(a.addr, "client-id:"+name+"\n")
+	c, err := dialStomp(a.listeners[stomp], "client-id:"+name+"\n")
 	if err != nil {
 		return nil, err
 	}
@@ -90,5 +104,5 @@ func (a *activemq) Subscriber(topic, name string, prefetch int) (consumer, error
 }
 
 func (a *activemq) Transactional() (*client.Client, error) {
-	return dialClient("stomp", []string{a.addr}, client.Options{})
+	return dialClient(stomp, a.addresses(stomp), client.Options{})
 }

@@ -13,9 +13,8 @@ type overAMQP struct {
 
 func (o *overAMQP) Name() string { return o.name() + ", AMQP" }
 
-func quorateAMQP(otherBuild bool) system {
-	q := &quorate{otherBuild: otherBuild, allProtocols: true}
-	return &overAMQP{server: q, name: q.Name, brokers: func() []string { return q.amqp }, address: func(queue string) string { return "queue://" + queue }}
+func withAMQP(b broker) system {
+	return &overAMQP{server: b, name: b.Name, brokers: func() []string { return b.addresses(amqp10) }, address: func(queue string) string { return "queue://" + queue }}
 }
 
 // rabbitAMQP returns RabbitMQ with AMQP 1.0 clients. It declares quorum queues in advance because

@@ -42,7 +42,7 @@ func (n *nats) Start(dir string) error {
 		return err
 	}
 	bin := filepath.Join(filepath.Dir(dir), "nats-server") // outside dir, so that it is linked only once
-	if err := runCommand("go", "build", "-C", filepath.Join(root, "bench"), "-o", bin, "github.com/nats-io/nats-server/v2"); err != nil {
+	if err := runCommand("go", "build", "-C", filepath.Join(root, "test", "bench"), "-o", bin, "github.com/nats-io/nats-server/v2"); err != nil {
 		return notInstalledError(fmt.Sprintf("cannot build nats-server; its Go module is required: %v", err))
 	}
 	ports, err := proc.Ports(6)

@@ -2,21 +2,16 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/internal/testkit/rig"
 )
 
 // tempLimit limits the disk space for non-persistent messages. Only the blockedProducer fault
@@ -26,32 +21,33 @@ const tempLimit = 64 << 20
 // quorate is a cluster of three nodes that elect a master without ZooKeeper.
 type quorate struct {
 	processes
-	otherBuild   bool // run the binary named by QUORATE_BENCH_BINARY
-	tls          bool // replication connections use TLS
-	spread       bool // every node accepts clients, and the connections go to the nodes in turn
-	dialed       atomic.Uint32
-	allProtocols bool        // the nodes also have MQTT and AMQP connectors
-	hosts        []proc.Host // nil for loopback
-	dir          string
-	stomp        []string
-
-	openwire []string
-	console  []string
-	mqtt     []string
-	amqp     []string
+	otherBuild bool // run the binary named by QUORATE_BENCH_BINARY
+	route      route
+	patient    bool        // OpenWire clients need not send keep-alives
+	hosts      []proc.Host // nil for loopback
+	dir        string
+	listeners  map[protocol][]string // in the order of the nodes
+	console    []string
+	entry      int // index of the node that clients try first
+	dialed     atomic.Uint32
+	syscalls   []*syscallCounter // one per node; empty unless system calls are counted
 }
 
+// A route says to which nodes the clients connect.
+type route int
+
+const (
+	toMaster     route = iota // only the master accepts clients, which is the default
+	throughSlave              // every node accepts clients, and all connections go to one slave
+	toAllNodes                // every node accepts clients, and the connections go to the nodes in turn
+)
+
 func (q *quorate) Name() string {
+	name := "Quorate"
 	if q.otherBuild {
-		return "Quorate, other build"
+		name += ", other build"
 	}
-	if q.spread {
-		return "Quorate, clients on all nodes"
-	}
-	if q.tls {
-		return "Quorate, replication over TLS"
-	}
-	return "Quorate"
+	return name + map[route]string{throughSlave: ", through a slave", toAllNodes: ", clients on all nodes"}[q.route]
 }
 
 // nodes returns q. Systems that embed quorate inherit the method.
@@ -72,83 +68,114 @@ func (q *quorate) Start(dir string) error {
 	if err != nil {
 		return err
 	}
-	links, stores := "tcp", ""
-	if q.tls {
-		links = "ssl"
-		if stores, err = writeCertificate(dir); err != nil {
-			return err
-		}
+	clients, keepAlive := "", ""
+	if q.route != toMaster {
+		clients = ` clients="all" securityToken="bench"` // release 0.4 needs the token
 	}
-	clients := ""
-	if q.spread {
-		clients = ` clients="all" securityToken="bench"`
+	if q.patient {
+		keepAlive = "?wireFormat.maxInactivityDuration=600000"
 	}
 	if q.hosts == nil {
 		q.hosts = slices.Repeat([]proc.Host{{IP: "127.0.0.1"}}, 3)
 	}
 	address := func(port int) string { return fmt.Sprintf("%s:%d", q.hosts[port%3].IP, ports[port]) }
 	peers := address(0) + "," + address(1) + "," + address(2)
+	q.listeners = map[protocol][]string{}
 	for i := range 3 {
 		d := filepath.Join(dir, fmt.Sprintf("n%d", i))
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			return err
 		}
-		q.stomp = append(q.stomp, address(3+i))
-		q.console = append(q.console, fmt.Sprintf("127.0.0.1:%d", ports[9+i]))
-		q.openwire = append(q.openwire, address(6+i))
-		connectors := "" // optional, because an older build may not support these protocols
-		if q.allProtocols {
-			q.mqtt = append(q.mqtt, address(12+i))
-			q.amqp = append(q.amqp, address(15+i))
-			connectors = fmt.Sprintf(`<transportConnector name="mqtt" uri="mqtt://%s"/><transportConnector name="amqp" uri="amqp://%s?wireFormat.idleTimeout=600000"/>`, q.mqtt[i], q.amqp[i])
+		q.console = append(q.console, fmt.Sprintf("127.0.0.1:%d", ports[3+i]))
+		connectors := ""
+		for k, c := range []struct {
+			protocol protocol
+			options  string
+		}{{stomp, ""}, {openWire, keepAlive}, {mqtt311, ""}, {amqp10, "?wireFormat.idleTimeout=600000"}} {
+			a := address(6 + 3*k + i)
+			q.listeners[c.protocol] = append(q.listeners[c.protocol], a)
+			connectors += fmt.Sprintf(`<transportConnector name="%[1]s" uri="%[1]s://%s%s"/>`, c.protocol, a, c.options)
 		}
-		xml := fmt.Sprintf(`<broker xmlns="http://activemq.apache.org/schema/core" brokerName="bench" dataDirectory="%s">%s
-  <persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="3" bind="%s://%s" hostname="%s" sync="quorum_disk" peers="%s"%s/></persistenceAdapter>
+		xml := fmt.Sprintf(`<broker xmlns="http://activemq.apache.org/schema/core" brokerName="bench" dataDirectory="%s">
+  <persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="3" bind="tcp://%s" hostname="%s" sync="quorum_disk" peers="%s"%s/></persistenceAdapter>
   <systemUsage><systemUsage><tempUsage><tempUsage limit="%d"/></tempUsage></systemUsage></systemUsage>
-  <transportConnectors><transportConnector name="stomp" uri="stomp://%s"/><transportConnector name="openwire" uri="tcp://%s?wireFormat.maxInactivityDuration=600000"/>%s</transportConnectors>
-</broker>`, d, stores, d, links, address(i), q.hosts[i].IP, peers, clients, tempLimit, q.stomp[i], q.openwire[i], connectors)
+  <transportConnectors>%s</transportConnectors>
+</broker>`, d, d, address(i), q.hosts[i].IP, peers, clients, tempLimit, connectors)
 		if err := os.WriteFile(d+".xml", []byte(xml), 0o644); err != nil {
 			return err
 		}
-		argv := append(slices.Clone(q.hosts[i].Prefix), bin, "console", "--config", d+".xml")
-		if !q.otherBuild { // an older build may not have this flag
-			argv = append(argv, "--console", q.console[i])
-		}
+		argv := append(slices.Clone(q.hosts[i].Prefix), bin, "console", "--config", d+".xml", "--console", q.console[i])
 		if err := q.start(d+".log", proc.ConsoleLogin, argv...); err != nil {
 			return err
 		}
 	}
-	c, err := q.dialMaster("")
+	master, err := q.masterIndex()
+	if err != nil {
+		return err
+	}
+	if q.entry = master; q.route == throughSlave {
+		q.entry = (master + 1) % 3
+	}
+	if q.route != toMaster { // a slave accepts clients a little later than the master
+		for _, a := range q.listeners[stomp] {
+			if err := waitPort(a, electionTimeout); err != nil {
+				return err
+			}
+		}
+	}
+	q.syscalls = countSyscalls(q.Pids())
+	return nil
+}
+
+func (q *quorate) Stop() {
+	closeAll(q.syscalls)
+	q.syscalls = nil
+	q.processes.Stop()
+}
+
+// electionTimeout is how long the benchmark waits for a master.
+const electionTimeout = 20 * time.Second
+
+// masterIndex waits for a master, and returns its index.
+func (q *quorate) masterIndex() (int, error) {
+	for deadline := time.Now().Add(electionTimeout); time.Now().Before(deadline); <-time.After(10 * time.Millisecond) {
+		for i := range q.console {
+			if q.serves(i) {
+				return i, nil
+			}
+		}
+	}
+	return 0, errors.New("no master")
+}
+
+// serves reports whether node i is the serving master.
+func (q *quorate) serves(i int) bool {
+	if q.route != toMaster { // an open port does not identify the master
+		return isMaster(q.console[i])
+	}
+	c, err := dialStomp(q.listeners[stomp][i], "")
 	if err == nil {
 		c.Close()
 	}
-	return err
+	return err == nil
 }
 
-// writeCertificate writes one certificate for all nodes and returns the sslContext element that
-// refers to it.
-func writeCertificate(dir string) (element string, err error) {
-	err = rig.Run(context.Background(), dir, io.Discard, func(t testing.TB) {
-		root := ca.New(t, "root")
-		element = fmt.Sprintf(`<sslContext><sslContext keyStore="%s" trustStore="%s"/></sslContext>`,
-			ca.File(t, dir, "node.pem", root.Issue(t, "node").PEM(t)), ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert)))
-	})
-	return element, err
-}
-
-// candidates returns the STOMP addresses that the next connection tries.
-func (q *quorate) candidates() []string {
-	if !q.spread {
-		return q.stomp
+func (q *quorate) addresses(p protocol) []string {
+	all := q.listeners[p]
+	switch q.route {
+	case throughSlave:
+		return all[q.entry : q.entry+1]
+	case toAllNodes:
+		i := int(q.dialed.Add(1)) % len(all)
+		return all[i : i+1]
 	}
-	i := int(q.dialed.Add(1)) % len(q.stomp)
-	return q.stomp[i : i+1]
+	return slices.Concat(all[q.entry:], all[:q.entry])
 }
 
-// dialMaster connects to the node that accepts clients, or to the next node if all do.
+// dialMaster connects to the master, directly or by the cluster's route.
 func (q *quorate) dialMaster(login string) (*stompConn, error) {
-	deadline := time.Now().Add(20 * time.Second)
-	addresses := q.candidates()
+	deadline := time.Now().Add(electionTimeout)
+	addresses := q.addresses(stomp)
 	for time.Now().Before(deadline) {
 		for _, a := range addresses {
 			if c, err := dialStomp(a, login); err == nil {
@@ -197,5 +224,5 @@ func (q *quorate) Limited(name string, size int) (producer, error) {
 }
 
 func (q *quorate) Transactional() (*client.Client, error) {
-	return dialClient("stomp", q.candidates(), client.Options{})
+	return dialClient(stomp, q.addresses(stomp), client.Options{})
 }

@@ -26,13 +26,14 @@ type amqpConn struct {
 	maxFrame uint32 // the broker's maximum frame size, in bytes
 	bodies   *bodies
 	tags     []byte
+	frame    []byte
 	links    []*amqpLink
 
 	// mu guards the credit granted by the broker and the unconfirmed messages.
 	mu          sync.Mutex
 	changed     sync.Cond
-	nextID      uint32 // id of the next delivery
-	windowEnd   uint32 // first delivery id beyond the broker's session window
+	nextID      uint32 // id of the next transfer frame
+	windowEnd   uint32 // first transfer id beyond the broker's session window
 	unconfirmed map[uint32]time.Time
 	lat         []time.Duration
 	failed      error
@@ -221,10 +222,6 @@ func amqpProducer(brokers, to []string, window, size int) (producer, error) {
 		return nil, err
 	}
 	c.window, c.bodies = window, newBodies(size)
-	if size+100 > int(c.maxFrame) {
-		c.Close()
-		return nil, unsupportedError("the benchmark's AMQP client sends only messages that fit in one frame")
-	}
 	if err := c.attach(to, wire.RoleSender); err != nil {
 		c.Close()
 		return nil, err
@@ -240,24 +237,23 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 	message := wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}})
 	for i := 0; ; i++ {
 		l := c.links[i%len(c.links)]
-		if err := c.await(func() bool { return len(c.unconfirmed) < c.window && c.nextID != c.windowEnd && l.count != l.creditEnd }); err != nil {
+		if err := c.await(func() bool { return len(c.unconfirmed) < c.window && l.count != l.creditEnd }); err != nil {
 			return err
 		}
 		now, ok := q.take()
 		if !ok {
 			break
 		}
+		id := uint32(i)
 		c.mu.Lock()
-		id := c.nextID
 		c.unconfirmed[id] = now
-		c.nextID++
 		l.count++
 		c.mu.Unlock()
 		c.tags = binary.BigEndian.AppendUint32(c.tags[:0], id)
 		t := &wire.Transfer{Handle: uint32(i % len(c.links)), DeliveryID: wire.Some(id), DeliveryTag: c.tags, MessageFormat: wire.Some[uint32](0)}
 		payload := wire.AppendMessage(message, &wire.Message{Body: wire.Data{c.bodies.next(now)}})
 		message = payload[:len(message)]
-		if _, err := c.w.Write(wire.AppendFrame(c.w.AvailableBuffer(), 0, t, payload)); err != nil {
+		if err := c.transfer(t, payload); err != nil {
 			return err
 		}
 		if c.window == 1 || q.ahead() {
@@ -269,6 +265,21 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 	err := c.await(func() bool { return len(c.unconfirmed) == 0 })
 	lat.add(c.lat)
 	return err
+}
+
+// transfer buffers one message, in as many frames as the broker's frame size requires.
+func (c *amqpConn) transfer(t *wire.Transfer, payload []byte) error {
+	for payload != nil {
+		if err := c.await(func() bool { return c.nextID != c.windowEnd }); err != nil {
+			return err
+		}
+		c.nextID++
+		c.frame, payload = wire.AppendTransfer(c.frame[:0], 0, t, payload, c.maxFrame)
+		if _, err := c.w.Write(c.frame); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // await waits until ready returns true. It flushes the write buffer before it blocks.
@@ -334,24 +345,13 @@ func (c *amqpConn) grantCredit(handle int) error {
 // Receive accepts messages until the tally is complete. It then waits for the broker's Close frame,
 // which shows that the broker has processed all earlier frames.
 func (c *amqpConn) Receive(t *tally, lat *latencies) error {
-	woken := make(chan struct{})
-	go func() { // unblock the reader when other consumers have received the remaining messages
-		defer close(woken)
-		<-t.done
-		_ = c.SetReadDeadline(time.Now())
-	}()
-	ds, err := c.receiveAll(t)
-	lat.add(ds)
-	if !t.finished() {
-		t.end()
-		<-woken
+	if err := receiveUntilComplete(c.Conn, t, lat, c.receiveAll); err != nil {
 		return err
 	}
-	<-woken
-	if err := errors.Join(c.SetReadDeadline(time.Now().Add(10*time.Second)), c.writeFrame(&wire.Close{})); err != nil {
+	if err := c.writeFrame(&wire.Close{}); err != nil {
 		return err
 	}
-	if _, err = expect[*wire.Close](c); err != nil {
+	if _, err := expect[*wire.Close](c); err != nil {
 		return fmt.Errorf("close the consumer: %w", err)
 	}
 	return nil
@@ -366,6 +366,7 @@ func (c *amqpConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 		}
 	}
 	var message []byte
+	var delivery uint32 // only the first frame of a message must have its id
 	for !t.finished() {
 		if c.r.Buffered() == 0 {
 			if err := c.w.Flush(); err != nil {
@@ -384,6 +385,7 @@ func (c *amqpConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 			return ds, c.handleFrame(f.Body)
 		}
 		c.nextID++
+		delivery = m.DeliveryID.Or(delivery)
 		if message = append(message, f.Payload...); m.More {
 			continue
 		}
@@ -395,7 +397,7 @@ func (c *amqpConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 		ds = sent.appendAge(ds)
 		i := handles[m.Handle]
 		c.links[i].count++
-		if err := errors.Join(c.writeFrame(&wire.Disposition{Role: wire.RoleReceiver, First: m.DeliveryID.Value, Settled: true, State: &wire.Accepted{}}), c.grantCredit(i)); err != nil {
+		if err := errors.Join(c.writeFrame(&wire.Disposition{Role: wire.RoleReceiver, First: delivery, Settled: true, State: &wire.Accepted{}}), c.grantCredit(i)); err != nil {
 			return ds, err
 		}
 		t.add(sent)

@@ -3,105 +3,152 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// javaClients is a broker that is measured with ActiveMQ's Java client. The program in
-// java/Workloads.java runs the workloads, and its comment describes how the two programs cooperate.
-type javaClients struct {
-	system
-	addresses func() []string // returns the OpenWire addresses; valid after Start
-	classPath string
-	bodies    string // file that contains the pool of message bodies
+// javaWorkloads use ActiveMQ's Java client with its default settings.
+var javaWorkloads = []workload{
+	javaWorkload("java-send-1", "one thread sends, one listener consumes", "send", 1),
+	javaWorkload("java-send-16", "16 threads send, one listener consumes", "send", 16),
+	javaWorkload("java-commit-1", "one session receives, sends and commits", "commit", 1),
+	javaWorkload("java-commit-16", "16 sessions receive, send and commit", "commit", transactedConnections),
+	javaWorkload("java-request", "8 requesters, persistent", "request", requesters),
+	javaWorkload("java-request-np", "8 requesters, non-persistent", "request-np", requesters),
+	javaWorkload("java-stream", "a non-persistent stream through a queue", "stream", 1),
+	javaWorkload("java-topic", "a non-persistent topic with 20 subscribers, deliveries", "topic", 20),
+	javaWorkload("java-connect", "a connection for each message", "connect", 1),
+	javaWorkload(javaFill, "200 threads send, nobody consumes", "fill", synchronousConnections),
 }
 
-func quorateJava(q *quorate) system {
-	return &javaClients{system: q, addresses: func() []string { return q.openwire }}
+// javaFill is workload h with the Java client.
+const javaFill = "java-fill-200"
+
+// javaWorkload returns a workload that Workloads.java knows by its kind.
+func javaWorkload(name, title, kind string, clients int) workload {
+	return workload{name, title, func(s system, l load) ([]result, error) {
+		b, ok := s.(broker)
+		if !ok {
+			return nil, unsupportedError("no OpenWire")
+		}
+		url := "failover:(tcp://" + strings.Join(b.addresses(openWire), ",tcp://") + ")?randomize=false"
+		command := fmt.Sprintln(url, name, kind, clients, l.size, l.warmUp.Milliseconds(), l.time.Milliseconds(), l.limit.Milliseconds())
+		return l.java.run(s, name, command, l)
+	}}
 }
 
-func activemqJava() system {
-	a := &activemq{}
-	return &javaClients{system: a, addresses: func() []string { return []string{a.openwire} }}
+// A javaClient runs the program java/Workloads.java, whose comment describes how the two programs
+// cooperate. One JVM runs all workloads until Stop is called.
+type javaClient struct {
+	processes
+	dir       string // for the classes, the message bodies and the log
+	classPath string // empty until the program is compiled
+	program   *javaProgram
 }
 
-func (j *javaClients) Name() string { return j.system.Name() + ", Java client" }
-
-// Start starts the broker and compiles the Java program.
-func (j *javaClients) Start(dir string) error {
-	if _, err := exec.LookPath("javac"); err != nil {
-		return notInstalledError("no javac; run make deps")
+// run gives the JVM the command for a workload, and measures that workload.
+func (j *javaClient) run(s system, work, command string, l load) ([]result, error) {
+	if j.program == nil {
+		if err := j.launch(); err != nil {
+			return nil, err
+		}
 	}
-	root, err := proc.Root()
+	// The deadline ends the wait for a JVM whose broker no longer responds.
+	err := j.program.reports.SetReadDeadline(time.Now().Add(startTimeout + 10*(l.warmUp+l.time+l.limit)))
 	if err != nil {
-		return err
-	}
-	if err := j.system.Start(dir); err != nil {
-		return err
-	}
-	fetch := exec.Command(filepath.Join(root, "scripts", "activemq.sh"))
-	fetch.Stderr = os.Stderr
-	jars, err := fetch.Output()
-	if err != nil {
-		return notInstalledError(fmt.Sprintf("scripts/activemq.sh cannot fetch ActiveMQ's client: %v", err))
-	}
-	classes := filepath.Join(dir, "classes")
-	j.classPath, j.bodies = classes+":"+strings.TrimSpace(string(jars)), filepath.Join(dir, "bodies")
-	if err := os.WriteFile(j.bodies, bodyPool(), 0o644); err != nil {
-		return err
-	}
-	return runCommand("javac", "-proc:none", "-cp", j.classPath, "-d", classes, filepath.Join(root, "bench", "java", "Workloads.java"))
-}
-
-// run runs a workload in a new JVM.
-func (j *javaClients) run(work string, l load) ([]result, error) {
-	clients, ok := map[string]int{"h": synchronousConnections, "i": transactedConnections, "j": requesters}[work]
-	if !ok {
-		return nil, unsupportedError("the Java client runs only workloads h, i and j")
-	}
-	// The timeout ends a JVM that waits for a broker that no longer responds.
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout+10*(l.time+l.limit))
-	defer cancel()
-	url := "failover:(tcp://" + strings.Join(j.addresses(), ",tcp://") + ")?randomize=false"
-	cmd := exec.CommandContext(ctx, "java", "-Xmx512m", "-cp", j.classPath, "Workloads", url, work, fmt.Sprint(clients),
-		j.bodies, fmt.Sprint(l.size), fmt.Sprint(l.time.Milliseconds()), fmt.Sprint(l.limit.Milliseconds()))
-	var stderr bytes.Buffer
-	cmd.Stderr, cmd.SysProcAttr = &stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread() // Pdeathsig fires when the forking thread exits
-	defer runtime.UnlockOSThread()
-	in, inErr := cmd.StdinPipe()
-	out, outErr := cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr); err != nil {
 		return nil, err
 	}
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	rs, err := j.measure(&javaProgram{in, bufio.NewReader(out), cmd.Process.Pid}, work, l)
-	cancel()
-	_ = cmd.Wait() // the program has reported its outcome, and cancel has killed it
+	rs, err := j.program.measure(s, work, command, l)
 	if err != nil {
-		return nil, fmt.Errorf("%w; the Java program printed: %.2000s", err, stderr.Bytes())
+		j.Stop()
+		printed, readErr := os.ReadFile(j.log())
+		return nil, errors.Join(fmt.Errorf("%w; the Java program printed: %.2000s", err, bytes.TrimSpace(printed)), readErr)
 	}
 	return rs, nil
 }
 
-func (j *javaClients) measure(p *javaProgram, work string, l load) ([]result, error) {
+func (j *javaClient) log() string { return filepath.Join(j.dir, "out.log") }
+
+func (j *javaClient) bodies() string { return filepath.Join(j.dir, "bodies") }
+
+func (j *javaClient) compile() error {
+	root, err := proc.Root()
+	if err != nil {
+		return err
+	}
+	jars, err := activemqClassPath()
+	if err != nil {
+		return err
+	}
+	if err := runCommand("javac", "-proc:none", "-cp", jars, "-d", j.dir, filepath.Join(root, "test", "bench", "java", "Workloads.java")); err != nil {
+		return err
+	}
+	if err := os.WriteFile(j.bodies(), bodyPool(), 0o644); err != nil {
+		return err
+	}
+	j.classPath = j.dir + ":" + jars
+	return nil
+}
+
+// launch starts the JVM.
+func (j *javaClient) launch() error {
+	if j.classPath == "" {
+		if err := j.compile(); err != nil {
+			return err
+		}
+	}
+	cmd := exec.Command("java", "-Xmx1g", "-cp", j.classPath, "Workloads", j.bodies())
+	commands, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	reports, stdout, err := os.Pipe()
+	if err != nil {
+		return errors.Join(err, commands.Close())
+	}
+	defer stdout.Close()
+	cmd.Stdout = stdout
+	if err := j.startCommand(cmd, j.log()); err != nil {
+		return errors.Join(err, commands.Close(), reports.Close())
+	}
+	j.program = &javaProgram{commands, reports, bufio.NewReader(reports), cmd.Process.Pid}
+	return nil
+}
+
+// Stop ends the JVM. The next workload starts a new one.
+func (j *javaClient) Stop() {
+	j.processes.Stop()
+	if j.program != nil {
+		j.program.in.Close()
+		j.program.reports.Close()
+		j.program = nil
+	}
+}
+
+// A javaProgram is a running instance of Workloads.java.
+type javaProgram struct {
+	in      io.WriteCloser
+	reports *os.File
+	out     *bufio.Reader // reads from reports
+	pid     int
+}
+
+func (p *javaProgram) measure(s system, work, command string, l load) ([]result, error) {
+	if _, err := io.WriteString(p.in, command); err != nil {
+		return nil, err
+	}
 	if err := p.expect("ready"); err != nil {
 		return nil, err
 	}
-	m := beginMeasurement(j, work, l)
+	m := beginMeasurement(s, work, l)
 	before := usageOf([]int{p.pid}).cpu
 	var n, bodies int64
 	err := p.proceed("done", &n, &bodies)
@@ -118,13 +165,6 @@ func (j *javaClients) measure(p *javaProgram, work string, l load) ([]result, er
 	}
 	r.p50, r.p99, r.p999 = time.Duration(p50), time.Duration(p99), time.Duration(p999)
 	return rs, nil
-}
-
-// A javaProgram is a running instance of Workloads.java.
-type javaProgram struct {
-	in  io.Writer
-	out *bufio.Reader
-	pid int
 }
 
 // proceed starts the program's next phase and waits for its report.

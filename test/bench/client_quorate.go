@@ -11,98 +11,56 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// quorateClient is Quorate measured with its own Go client, over STOMP or OpenWire. Comparing the
-// two shows the overhead of each protocol.
-type quorateClient struct {
-	quorate
-	openWire bool
+// goClients is a broker that is measured with Quorate's Go client, over STOMP or OpenWire. Comparing
+// the two shows the overhead of each protocol.
+type goClients struct {
+	broker
+	protocol protocol
 }
 
-func (o *quorateClient) Name() string {
-	if o.openWire {
-		return "Quorate, OpenWire"
+func (g *goClients) Name() string {
+	if g.protocol == openWire {
+		return g.broker.Name() + ", OpenWire"
 	}
-	return "Quorate, STOMP"
+	return g.broker.Name() + ", STOMP"
 }
 
-// dial connects to whichever node is the master.
-func (o *quorateClient) dial(opt client.Options) (*client.Client, error) {
-	if o.openWire {
-		return dialClient("tcp", o.openwire, opt)
-	}
-	return dialClient("stomp", o.stomp, opt)
+func (g *goClients) dial(opt client.Options) (*client.Client, error) {
+	return dialClient(g.protocol, g.addresses(g.protocol), opt)
 }
 
-func (o *quorateClient) Producer(to []destination, window, size int) (producer, error) {
-	return clientDialer(o.dial).producer(to, window, size)
-}
-
-func (o *quorateClient) Consumer(queues []string, prefetch int) (consumer, error) {
-	return clientDialer(o.dial).consumer(queues, prefetch)
-}
-
-func (o *quorateClient) Subscriber(topic, name string, prefetch int) (consumer, error) {
-	return clientDialer(o.dial).subscriber(topic, name, prefetch)
-}
-
-func (o *quorateClient) Transactional() (*client.Client, error) { return o.dial(client.Options{}) }
-
-// activemqOpenWire is ActiveMQ measured with Quorate's Go client over OpenWire.
-type activemqOpenWire struct{ activemq }
-
-func (a *activemqOpenWire) Name() string { return "ActiveMQ, one node, OpenWire" }
-
-func (a *activemqOpenWire) dial(opt client.Options) (*client.Client, error) {
-	return dialClient("tcp", []string{a.openwire}, opt)
-}
-
-func (a *activemqOpenWire) Producer(to []destination, window, size int) (producer, error) {
-	return clientDialer(a.dial).producer(to, window, size)
-}
-
-func (a *activemqOpenWire) Consumer(queues []string, prefetch int) (consumer, error) {
-	return clientDialer(a.dial).consumer(queues, prefetch)
-}
-
-func (a *activemqOpenWire) Subscriber(topic, name string, prefetch int) (consumer, error) {
-	return clientDialer(a.dial).subscriber(topic, name, prefetch)
-}
-
-func (a *activemqOpenWire) Transactional() (*client.Client, error) { return a.dial(client.Options{}) }
+func (g *goClients) Transactional() (*client.Client, error) { return g.dial(client.Options{}) }
 
 // dialClient connects Quorate's Go client to the first address that accepts the connection.
-func dialClient(scheme string, addrs []string, opt client.Options) (*client.Client, error) {
+func dialClient(p protocol, addrs []string, opt client.Options) (*client.Client, error) {
 	urls := make([]string, len(addrs))
 	for i, a := range addrs {
-		urls[i] = scheme + "://" + a
+		urls[i] = string(p) + "://" + a
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	return client.Dial(ctx, "failover:("+strings.Join(urls, ",")+")", opt)
+	return client.Dial(ctx, "failover:("+strings.Join(urls, ",")+")?randomize=false", opt)
 }
 
-// A clientDialer creates producers and consumers that use Quorate's Go client.
-type clientDialer func(client.Options) (*client.Client, error)
-
-func (dial clientDialer) producer(to []destination, window, size int) (producer, error) {
-	c, err := dial(client.Options{Window: window})
+func (g *goClients) Producer(to []destination, window, size int) (producer, error) {
+	c, err := g.dial(client.Options{Window: window})
 	return &clientProducer{c, to, newBodies(size), make(chan struct{}, window)}, err
 }
 
-func (dial clientDialer) consumer(queues []string, prefetch int) (consumer, error) {
+func (g *goClients) Consumer(queues []string, prefetch int) (consumer, error) {
 	to := make([]string, len(queues))
 	for i, q := range queues {
 		to[i] = queue(q).stomp()
 	}
-	return dial.subscribe(client.Options{}, to, client.Spec{Prefetch: prefetch})
+	return g.subscribe(client.Options{}, to, client.Spec{Prefetch: prefetch})
 }
 
-func (dial clientDialer) subscriber(topic, name string, prefetch int) (consumer, error) {
-	return dial.subscribe(client.Options{ClientID: name}, []string{"/topic/" + topic}, client.Spec{Prefetch: prefetch, Durable: name})
+func (g *goClients) Subscriber(topic, name string, prefetch int) (consumer, error) {
+	return g.subscribe(client.Options{ClientID: name}, []string{"/topic/" + topic}, client.Spec{Prefetch: prefetch, Durable: name})
 }
 
-func (dial clientDialer) subscribe(opt client.Options, to []string, spec client.Spec) (consumer, error) {
-	c, err := dial(opt)
+func (g *goClients) subscribe(opt client.Options, to []string, spec client.Spec) (consumer, error) {
+	c, err := g.dial(opt)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +98,7 @@ func (p *clientProducer) Send(q *quota, lat *latencies) error {
 			break
 		}
 		open.Add(1)
-		err := p.c.SendAsync(context.Background(), &client.Message{Destination: p.to[i%len(p.to)].stomp(), Persistent: true, Body: p.bodies.next(now)}, func(err error) {
+		err := p.c.SendAsync(context.Background(), &client.Message{Destination: p.to[i%len(p.to)].stomp(), Body: p.bodies.next(now)}, func(err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			defer open.Done()

@@ -222,20 +222,9 @@ func (s *stompConn) drained() bool {
 // Receive acknowledges messages until the tally is complete. It then waits for the receipt of a
 // DISCONNECT, which shows that the broker has processed all earlier frames.
 func (s *stompConn) Receive(t *tally, lat *latencies) error {
-	woken := make(chan struct{})
-	go func() { // unblock the reader when other consumers have received the remaining messages
-		defer close(woken)
-		<-t.done
-		_ = s.c.SetReadDeadline(time.Now())
-	}()
-	ds, err := s.receiveAll(t)
-	lat.add(ds)
-	if !t.finished() {
-		t.end()
-		<-woken
+	if err := receiveUntilComplete(s.c, t, lat, s.receiveAll); err != nil {
 		return err
 	}
-	<-woken
 	return s.disconnect()
 }
 
@@ -280,9 +269,6 @@ func (s *stompConn) acknowledge(head []byte, refuse bool) {
 
 // disconnect sends DISCONNECT and discards frames until the receipt arrives.
 func (s *stompConn) disconnect() error {
-	if err := s.c.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		return err
-	}
 	fmt.Fprintf(s.w, "DISCONNECT\nreceipt:end\n\n\x00")
 	if err := s.w.Flush(); err != nil {
 		return err

@@ -3,28 +3,31 @@
 // runs three nodes with three copies of the data. Tables go to stdout and progress goes to stderr.
 // All servers listen on loopback and exit with the benchmark.
 //
-//	go -C bench run . -rounds 3                     workloads (a) to (f) and (h) to (l)
-//	go -C bench run . -mode ratios                  ratios to NATS, to the disk and between protocols
-//	go -C bench run . -mode serial                  serial share of a master, and its limit on 16 cores
-//	go -C bench run . -mode java                    ActiveMQ's Java client, on Quorate and ActiveMQ
-//	go -C bench run . -mode protocols               overhead of OpenWire and STOMP
-//	go -C bench run . -mode growth -of size         scaling by size, connections or depth
-//	go -C bench run . -mode isolation               effect of one misbehaving client on others
-//	go -C bench run . -mode monitors                overhead of open consoles and monitoring
-//	go -C bench run . -mode mqtt                    MQTT QoS 1, compared with Mosquitto
-//	go -C bench run . -mode amqp                    AMQP 1.0, compared with RabbitMQ and Artemis
-//	go -C bench run . -mode idle                    memory per idle connection
-//	go -C bench run . -mode slow-disk               time until a master with a slow disk is replaced
-//	go -C bench run . -mode soak                    drift of one cluster over many rounds
+//	go -C test/bench run . -rounds 3                     workloads (a) to (f) and (h) to (l)
+//	go -C test/bench run . -mode wide                    the Java workloads and every protocol, worst ratio first
+//	go -C test/bench run . -mode ratios                  ratios to NATS, to the disk and between protocols
+//	go -C test/bench run . -mode serial                  serial share of a master, and its limit on 16 cores
+//	go -C test/bench run . -mode java                    ActiveMQ's Java client, on Quorate and ActiveMQ
+//	go -C test/bench run . -mode protocols               overhead of OpenWire and STOMP
+//	go -C test/bench run . -mode growth -of size         scaling by size, connections or depth
+//	go -C test/bench run . -mode isolation               effect of one misbehaving client on others
+//	go -C test/bench run . -mode monitors                overhead of open consoles and monitoring
+//	go -C test/bench run . -mode mqtt                    MQTT QoS 1, compared with Mosquitto
+//	go -C test/bench run . -mode amqp                    AMQP 1.0, compared with RabbitMQ and Artemis
+//	go -C test/bench run . -mode idle                    memory per idle connection
+//	go -C test/bench run . -mode slow-disk               time until a master with a slow disk is replaced
+//	go -C test/bench run . -mode soak                    drift of one cluster over many rounds
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"log"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -50,11 +53,29 @@ func (o options) check() error {
 			return err
 		}
 	}
-	if o.load.size < 8 || o.load.size > poolSize {
-		return fmt.Errorf("-size %d is not between 8 and %d", o.load.size, poolSize)
+	for _, size := range append([]int{o.load.size}, o.load.sizes...) {
+		if size < 8 || size > poolSize {
+			return fmt.Errorf("the size %d is not between 8 and %d", size, poolSize)
+		}
+	}
+	if o.load.warmUp < 0 || settle < 0 {
+		return errors.New("-warm-up and -settle must not be negative")
 	}
 	if o.rounds < 1 || o.load.time <= 0 || o.load.limit <= 0 {
 		return errors.New("-rounds, -time and -limit must be positive")
+	}
+	return nil
+}
+
+// setSizes parses the flag -sizes.
+func (l *load) setSizes(list string) error {
+	l.sizes = nil
+	for word := range strings.SplitSeq(list, ",") {
+		size, err := strconv.Atoi(word)
+		if err != nil {
+			return err
+		}
+		l.sizes = append(l.sizes, size)
 	}
 	return nil
 }
@@ -65,8 +86,8 @@ func main() {
 	var (
 		o     options
 		which = flag.String("systems", "", "comma-separated brokers to measure, in the order of the first round (default: depends on -mode)")
-		work  = flag.String("workloads", "", "comma-separated workloads to run, in order from a to m (default: depends on -mode)")
-		mode  = flag.String("mode", "compare", "compare, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp, idle, slow-disk or soak")
+		work  = flag.String("workloads", "", "comma-separated workloads to run: "+strings.Join(workloadNames(workloads), ", ")+" (default: depends on -mode)")
+		mode  = flag.String("mode", "compare", "compare, wide, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp, idle, slow-disk or soak")
 		out   = flag.String("out", "", "also write the tables to this file")
 		pgo   = flag.String("pgo", "", "after the run, merge the directory of -profiles into this file")
 	)
@@ -77,6 +98,11 @@ func main() {
 	flag.StringVar(&profiles, "profiles", "", "write CPU profiles of Quorate's nodes to this directory, one per role and workload")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of times to repeat each measurement")
 	flag.IntVar(&o.load.size, "size", 1024, "size of a message body in bytes")
+	o.load.sizes = []int{100, 1 << 20}
+	flag.Func("sizes", "comma-separated body sizes of the workloads stomp, openwire, amqp and mqtt, in bytes (default 100,1048576)", o.load.setSizes)
+	flag.BoolVar(&withSyscalls, "syscalls", false, "count the system calls of Quorate's nodes, which slows them slightly; needs root")
+	flag.DurationVar(&o.load.warmUp, "warm-up", 0, "how long each Java and protocol workload runs before its measurement (default: -time, but at most 20s)")
+	flag.DurationVar(&settle, "settle", settle, "how long to wait at most for a broker to become idle, before and after each measurement")
 	flag.DurationVar(&o.load.time, "time", 3*time.Second, "how long each workload sends")
 	flag.IntVar(&o.load.depth, "depth", 100_000, "number of messages that workload d and mode soak drain")
 	flag.IntVar(&o.load.rate, "rate", 0, "messages per second in the end-to-end workloads, the same for all brokers (default: as many as possible)")
@@ -86,11 +112,11 @@ func main() {
 	flag.IntVar(&o.load.clients, "clients", 10_000, "number of connections in mode idle")
 	flag.Parse()
 	o.load.profile = profiles != ""
-	if *work == "" {
-		if *work = map[string]string{"mqtt": "e,g", "amqp": "a,b,c", "java": "h,i,j", "ratios": "a,b,c,h,k", "serial": "a,c,h"}[*mode]; *work == "" {
-			*work = "a,b,c,d,e,f,h,i,j,k,l"
-		}
-	}
+	o.load.warmUp = cmp.Or(o.load.warmUp, min(o.load.time, 20*time.Second))
+	*work = cmp.Or(*work, map[string]string{
+		"mqtt": "e,g", "amqp": "a,b,c", "ratios": "a,b,c,h,k", "serial": "a,c,h",
+		"java": strings.Join(workloadNames(javaWorkloads), ","), "wide": strings.Join(wideWorkloads(), ","),
+	}[*mode], "a,b,c,d,e,f,h,i,j,k,l")
 	o.systems, o.workloads = []string{"quorate"}, strings.Split(*work, ",")
 	switch {
 	case *which != "":
@@ -99,8 +125,10 @@ func main() {
 		o.systems = []string{"quorate", "nats", "nats-default", "rabbitmq", "activemq"}
 	case *mode == "ratios":
 		o.systems = []string{"quorate", "other", boundID, "nats", "nats-default", "amqp", "other-amqp"}
+	case *mode == "wide":
+		o.systems = []string{"quorate", "other", "activemq", "slave", "other-slave"}
 	case *mode == "java":
-		o.systems = []string{"java", "other-java", "activemq-java"}
+		o.systems = []string{"quorate", "other", "activemq"}
 	case *mode == "protocols":
 		o.systems = []string{"stomp", "openwire", "activemq-openwire"}
 	case *mode == "mqtt":
@@ -142,10 +170,10 @@ func checkOutputs(mode, chart string) error {
 
 // run runs the given mode in a temporary directory and removes the directory afterwards.
 func run(mode string, o options, out string) error {
-	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "ratios": ratios, "serial": serial, "java": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors, "slow-disk": slowDisk, "soak": soak}
+	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "wide": wide, "ratios": ratios, "serial": serial, "java": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors, "slow-disk": slowDisk, "soak": soak}
 	f := modes[mode]
 	if f == nil {
-		return fmt.Errorf("mode %q is not one of compare, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp, idle, slow-disk, soak", mode)
+		return fmt.Errorf("mode %q is not one of compare, wide, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp, idle, slow-disk, soak", mode)
 	}
 	if bodyKind != "text" && bodyKind != "noise" {
 		return fmt.Errorf("body %q is not one of text, noise", bodyKind)

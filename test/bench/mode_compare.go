@@ -35,6 +35,7 @@ func interleave(dir string, o options, plan func(system string) []string) (all [
 	for _, name := range o.systems {
 		p.steps += o.rounds * len(plan(name))
 	}
+	o.load.java = &javaClient{dir: filepath.Join(dir, "java")}
 	missing := map[string]bool{}
 	for round := range o.rounds {
 		rs, err := measureDisk(dir, round, o)
@@ -102,6 +103,7 @@ func measureDisk(dir string, round int, o options) ([]result, error) {
 // measureAll runs the workloads on a started system. A workload that fails or is not supported yields
 // a result without figures. The error lists the workloads that failed their verification.
 func measureAll(p *progress, s system, names []string, l load) (all []result, mismatches error) {
+	defer l.java.Stop()
 	for _, work := range names {
 		rs, err := runWorkload(s, work, l)
 		all = append(all, rs...)
@@ -113,17 +115,25 @@ func measureAll(p *progress, s system, names []string, l load) (all []result, mi
 			continue
 		}
 		p.step("%s %s: %v", s.Name(), work, err)
-		r := result{work: work, system: s.Name(), absent: "failed"}
-		var unsupported unsupportedError
-		if errors.As(err, &unsupported) {
-			r.absent = string(unsupported)
-		} else if errors.Is(err, errMismatch) {
-			r.absent = "failed the verification"
+		if errors.Is(err, errMismatch) {
 			mismatches = errors.Join(mismatches, fmt.Errorf("%s, workload %s: %w", s.Name(), work, err))
 		}
-		all = append(all, r)
+		if !slices.ContainsFunc(rs, func(r result) bool { return r.absent != "" }) {
+			all = append(all, absentResult(s, work, err))
+		}
 	}
 	return all, mismatches
+}
+
+// absentResult returns the result of a workload that ended with an error.
+func absentResult(s system, work string, err error) result {
+	r := result{work: work, system: s.Name(), absent: "failed"}
+	if unsupported, ok := errors.AsType[unsupportedError](err); ok {
+		r.absent = string(unsupported)
+	} else if errors.Is(err, errMismatch) {
+		r.absent = "failed the verification"
+	}
+	return r
 }
 
 // A runner is a system that has its own implementation of the workloads.
@@ -143,14 +153,12 @@ func runWorkload(s system, name string, l load) ([]result, error) {
 }
 
 func findWorkload(name string) (workload, error) {
-	var names []string
 	for _, w := range workloads {
 		if w.name == name {
 			return w, nil
 		}
-		names = append(names, w.name)
 	}
-	return workload{}, fmt.Errorf("workload %q is not one of %s", name, strings.Join(names, ", "))
+	return workload{}, fmt.Errorf("workload %q is not one of %s", name, strings.Join(workloadNames(workloads), ", "))
 }
 
 // withSystem starts the named system, calls f, stops the system and removes its directory.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,15 +13,15 @@ import (
 // logins lists the kinds of idle clients. Each login function returns when the broker has accepted
 // the client.
 var logins = []struct {
-	name  string
-	addrs func(q *quorate) []string
-	login func(c net.Conn, i int) error
+	name     string
+	protocol protocol
+	login    func(c net.Conn, i int) error
 }{
-	{"MQTT", func(q *quorate) []string { return q.mqtt }, idleMQTT},
-	{"MQTT, each with a subscription", func(q *quorate) []string { return q.mqtt }, idleMQTTSubscriber},
-	{"STOMP", func(q *quorate) []string { return q.stomp }, idleStomp},
-	{"OpenWire", func(q *quorate) []string { return q.openwire }, idleOpenWire},
-	{"AMQP", func(q *quorate) []string { return q.amqp }, idleAMQP},
+	{"MQTT", mqtt311, idleMQTT},
+	{"MQTT, each with a subscription", mqtt311, idleMQTTSubscriber},
+	{"STOMP", stomp, idleStomp},
+	{"OpenWire", openWire, idleOpenWire},
+	{"AMQP", amqp10, idleAMQP},
 }
 
 // idle measures the memory used by connections that log in and then send nothing. Each protocol
@@ -31,9 +30,9 @@ func idle(dir string, o options, w io.Writer) error {
 	rows := [][]string{{"idle connections", "number", "master RSS before, MB", "after, MB", "kB per connection"}}
 	p := newProgress(len(logins))
 	for i, l := range logins {
-		q := &quorate{allProtocols: true}
+		q := &quorate{patient: true}
 		err := runSystem(q, filepath.Join(dir, fmt.Sprint("idle", i)), func(system) error {
-			before, after, err := q.measureIdle(o.load.clients, l.addrs(q), l.login)
+			before, after, err := q.measureIdle(o.load.clients, q.listeners[l.protocol], l.login)
 			if err != nil {
 				return err
 			}
@@ -81,21 +80,6 @@ func (q *quorate) measureIdle(n int, addrs []string, login func(net.Conn, int) e
 	}
 	waitIdle(q.Pids())
 	return before, usageOf(q.Pids()[i : i+1]).rss, nil
-}
-
-// masterIndex returns the index of the node that accepts clients.
-func (q *quorate) masterIndex() (int, error) {
-	c, err := q.dialMaster("")
-	if err != nil {
-		return 0, err
-	}
-	defer c.Close()
-	for i, a := range q.stomp {
-		if a == c.c.RemoteAddr().String() {
-			return i, nil
-		}
-	}
-	return 0, errors.New("the master's address matches no node")
 }
 
 // mqttRoundTrip sends an MQTT packet and reads a reply of answer bytes.

@@ -61,7 +61,7 @@ func (t trial) row(rounds int, p *progress) ([]string, error) {
 		p.step("%s with %s: %.0f/s, baseline %.0f/s", a.system, t.fault.name, b.rate, a.rate)
 	}
 	a, b := median(baseline), median(faulty)
-	ratio := roundRatios(append(baseline, faulty...), a.work, b.id, a.id, rateOf)
+	ratio := roundRatios(append(baseline, faulty...), a.work, b.id, a.id, rateOf).String()
 	return []string{t.fault.name, a.system, formatNumber(a.rate), formatNumber(b.rate), ratio, formatDuration(a.p99), formatDuration(b.p99)}, nil
 }
 

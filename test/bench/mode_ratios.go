@@ -85,42 +85,56 @@ func ratioRows(all []result, columns []string) [][]string {
 		rows[0] = append(rows[0], all[first].system)
 		for i, c := range comparisons {
 			of, to := c.operands(id)
-			rows[i+1] = append(rows[i+1], roundRatios(all, c.work, of, to, c.figure))
+			rows[i+1] = append(rows[i+1], roundRatios(all, c.work, of, to, c.figure).String())
 		}
 	}
 	return rows
 }
 
-// roundRatios divides a figure of one system by that of another, round by round, so that drift in the
-// machine's speed cancels out. It returns the median and the range, and the number of rounds that it
-// left out because the divisor failed. One failure of the dividend replaces the result.
-func roundRatios(all []result, work, of, to string, figure func(result) float64) string {
-	var quotients []float64
-	failed := 0
+// A ratio divides a figure of one system by that of another, round by round, so that drift in the
+// machine's speed cancels out.
+type ratio struct {
+	quotients []float64
+	failed    bool // the dividend failed in at least one round
+	leftOut   int  // rounds in which the divisor failed
+}
+
+func roundRatios(all []result, work, of, to string, figure func(result) float64) (r ratio) {
 	for _, a := range all {
+		if a.id != of || a.work != work {
+			continue
+		}
 		for _, b := range all {
-			if a.id != of || b.id != to || a.work != work || b.work != work || a.round != b.round {
+			if b.id != to || b.work != work || a.round != b.round {
 				continue
 			}
 			switch {
 			case a.absent != "":
-				return "failed"
+				r.failed = true
 			case b.absent != "":
-				failed++
+				r.leftOut++
 			case figure(b) > 0:
-				quotients = append(quotients, figure(a)/figure(b))
+				r.quotients = append(r.quotients, figure(a)/figure(b))
 			}
 		}
 	}
+	return r
+}
+
+// String returns the median and the range, and the number of rounds that were left out. One failure of
+// the dividend replaces them.
+func (r ratio) String() string {
 	switch {
-	case len(quotients) == 0 && failed > 0:
+	case r.failed:
 		return "failed"
-	case len(quotients) == 0:
+	case len(r.quotients) == 0 && r.leftOut > 0:
+		return "reference failed"
+	case len(r.quotients) == 0:
 		return "—"
 	}
-	text := fmt.Sprintf("%.2f (%.2f–%.2f)", middle(quotients), slices.Min(quotients), slices.Max(quotients))
-	if failed > 0 {
-		text += fmt.Sprintf(", reference failed in %d of %d rounds", failed, failed+len(quotients))
+	text := fmt.Sprintf("%.2f (%.2f–%.2f)", middle(r.quotients), slices.Min(r.quotients), slices.Max(r.quotients))
+	if r.leftOut > 0 {
+		text += fmt.Sprintf(", reference failed in %d of %d rounds", r.leftOut, r.leftOut+len(r.quotients))
 	}
 	return text
 }
@@ -132,7 +146,7 @@ func ratiosToOthers(w io.Writer, all []result, id string) {
 	for _, r := range all {
 		if key := [2]string{r.work, r.id}; r.id != "" && r.id != id && r.absent == "" && !seen[key] {
 			seen[key] = true
-			rows = append(rows, []string{r.work, r.system, roundRatios(all, r.work, id, r.id, rateOf)})
+			rows = append(rows, []string{r.work, r.system, roundRatios(all, r.work, id, r.id, rateOf).String()})
 		}
 	}
 	if len(rows) > 1 {

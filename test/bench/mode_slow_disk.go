@@ -41,7 +41,7 @@ func recoveryTime(t testing.TB, l load) time.Duration {
 	c.Start()
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	master, s := c.Master(ctx), &quorate{stomp: c.Addrs()}
+	master, s := c.Master(ctx), &quorate{listeners: map[protocol][]string{stomp: c.Addrs()}}
 	rate := func(d time.Duration) (float64, error) {
 		q, began := newQuota(d, 0), time.Now()
 		err := produce(s, 4, 1, l.size, q, nil, func(int) []destination { return []destination{queue("slow")} })

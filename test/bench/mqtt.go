@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/client"
@@ -15,35 +16,62 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// quorateMQTT is Quorate with MQTT clients that use QoS 1.
-type quorateMQTT struct {
-	quorate
-	topicsOnly
+// overMQTT is a broker that is measured with MQTT clients that use QoS 1.
+type overMQTT struct {
+	server
+	name     func() string
+	brokers  func() []string // returns the listen addresses; valid after Start
+	sessions sync.Map        // names of the sessions that have their subscription
 }
 
-func newQuorateMQTT() *quorateMQTT { return &quorateMQTT{quorate: quorate{allProtocols: true}} }
-
-func (d *quorateMQTT) Name() string { return "Quorate, MQTT" }
-
-func (d *quorateMQTT) Producer(to []destination, window, size int) (producer, error) {
-	return mqttProducer(d.mqtt, to, window, size)
+func withMQTT(b broker) system {
+	return &overMQTT{server: b, name: func() string { return b.Name() + ", MQTT" }, brokers: func() []string { return b.addresses(mqtt311) }}
 }
 
-func (d *quorateMQTT) Subscriber(topic, name string, _ int) (consumer, error) {
-	return subscribeMQTT(d.mqtt, topic, name)
+func mosquittoMQTT() system {
+	m := &mosquitto{}
+	return &overMQTT{server: m, name: m.Name, brokers: func() []string { return []string{m.addr} }}
 }
 
-func (d *quorateMQTT) Consumer(queues []string, n int) (consumer, error) {
-	return d.topicsOnly.Consumer(queues, n)
+func (o *overMQTT) Name() string { return o.name() }
+
+func (o *overMQTT) Producer(to []destination, window, size int) (producer, error) {
+	c, err := dialMQTT(o.brokers(), "")
+	if err != nil {
+		return nil, err
+	}
+	c.to, c.window, c.bodies = to, window, newBodies(size)
+	return c, nil
 }
 
-func (d *quorateMQTT) Transactional() (*client.Client, error) { return d.topicsOnly.Transactional() }
+// Subscriber subscribes to a topic in a persistent session, or resumes that session.
+func (o *overMQTT) Subscriber(topic, name string, _ int) (consumer, error) {
+	c, err := dialMQTT(o.brokers(), name)
+	if err != nil {
+		return nil, err
+	}
+	if _, resumed := o.sessions.LoadOrStore(name, true); resumed {
+		return c, nil
+	}
+	if _, err := mqttRequest[*wire.Suback](c, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: topic, QoS: 1}}}); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (*overMQTT) Consumer([]string, int) (consumer, error) {
+	return nil, unsupportedError("MQTT has no queues")
+}
+
+func (*overMQTT) Transactional() (*client.Client, error) {
+	return nil, unsupportedError("MQTT has no transactions")
+}
 
 // mosquitto is a single Mosquitto broker. It confirms messages from memory and saves them to disk
 // every 30 minutes.
 type mosquitto struct {
 	processes
-	topicsOnly
 	addr string
 }
 
@@ -71,25 +99,6 @@ func (m *mosquitto) Start(dir string) error {
 		return err
 	}
 	return waitPort(m.addr, 20*time.Second)
-}
-
-func (m *mosquitto) Producer(to []destination, window, size int) (producer, error) {
-	return mqttProducer([]string{m.addr}, to, window, size)
-}
-
-func (m *mosquitto) Subscriber(topic, name string, _ int) (consumer, error) {
-	return subscribeMQTT([]string{m.addr}, topic, name)
-}
-
-// topicsOnly is a system without queues.
-type topicsOnly struct{}
-
-func (topicsOnly) Consumer([]string, int) (consumer, error) {
-	return nil, unsupportedError("MQTT has no queues")
-}
-
-func (topicsOnly) Transactional() (*client.Client, error) {
-	return nil, unsupportedError("MQTT has no transactions")
 }
 
 // An mqttConn is an MQTT client connection.
@@ -146,15 +155,6 @@ func mqttRequest[P wire.Packet](c *mqttConn, p wire.Packet) (answer P, err error
 	return answer, nil
 }
 
-func mqttProducer(addrs []string, to []destination, window, size int) (producer, error) {
-	c, err := dialMQTT(addrs, "")
-	if err != nil {
-		return nil, err
-	}
-	c.to, c.window, c.bodies = to, window, newBodies(size)
-	return c, nil
-}
-
 // Send publishes with QoS 1. The broker sends the PUBACKs in order [MQTT-4.6.0-2].
 func (c *mqttConn) Send(q *quota, lat *latencies) error {
 	slots, sent, done := make(chan struct{}, c.window), make(chan time.Time, c.window), make(chan error, 1)
@@ -198,44 +198,28 @@ func (c *mqttConn) readAcks(sent <-chan time.Time, slots <-chan struct{}, lat *l
 	return nil
 }
 
-// subscribeMQTT subscribes to a topic in a persistent session.
-func subscribeMQTT(addrs []string, topic, name string) (consumer, error) {
-	c, err := dialMQTT(addrs, name)
-	if err != nil {
-		return nil, err
+// Receive acknowledges messages until the tally is complete. It then waits for the reply to a ping,
+// which shows that the broker has read all earlier packets.
+func (c *mqttConn) Receive(t *tally, lat *latencies) error {
+	if err := receiveUntilComplete(c.Conn, t, lat, c.receiveAll); err != nil {
+		return err
 	}
-	if _, err := mqttRequest[*wire.Suback](c, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: topic, QoS: 1}}}); err != nil {
-		c.Close()
-		return nil, err
+	if _, err := mqttRequest[*wire.Ping](c, &wire.Ping{Kind: wire.TypePingreq}); err != nil {
+		return fmt.Errorf("close the consumer: %w", err)
 	}
-	return c, nil
+	return errors.Join(c.writePacket(&wire.Disconnect{}), c.w.Flush())
 }
 
-// Receive acknowledges messages until the tally is complete.
-func (c *mqttConn) Receive(t *tally, lat *latencies) error {
-	ended := make(chan struct{})
-	defer close(ended)
-	go func() {
-		select {
-		case <-t.done:
-			_ = c.SetReadDeadline(time.Now())
-		case <-ended:
-		}
-	}()
-	var ds []time.Duration
+func (c *mqttConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 	for !t.finished() {
 		if c.r.Buffered() == 0 {
 			if err := c.w.Flush(); err != nil {
-				t.end()
-				return err
+				return ds, err
 			}
 		}
 		p, err := c.r.Read()
-		if t.finished() && err != nil {
-			break
-		} else if err != nil {
-			t.end()
-			return err
+		if err != nil {
+			return ds, err
 		}
 		m, ok := p.(*wire.Publish)
 		if !ok {
@@ -244,11 +228,9 @@ func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 		sent := stampOf(m.Payload)
 		ds = sent.appendAge(ds)
 		if err := c.writePacket(&wire.Ack{Kind: wire.TypePuback, ID: m.ID}); err != nil {
-			t.end()
-			return err
+			return ds, err
 		}
 		t.add(sent)
 	}
-	lat.add(ds)
-	return nil
+	return ds, nil
 }

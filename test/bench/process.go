@@ -26,14 +26,21 @@ type processes struct{ cmds []*exec.Cmd }
 
 // start runs a command in a process group of its own; its output goes to log.
 func (c *processes) start(log string, env []string, argv ...string) error {
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Env = append(os.Environ(), env...)
+	return c.startCommand(cmd, log)
+}
+
+// startCommand is like start. It keeps the standard output that cmd already has.
+func (c *processes) startCommand(cmd *exec.Cmd, log string) error {
 	f, err := os.Create(log)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdout, cmd.Stderr = f, f
-	cmd.Env = append(os.Environ(), env...)
+	if cmd.Stderr = f; cmd.Stdout == nil {
+		cmd.Stdout = f
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	started := make(chan error, 1)
 	go func() {

@@ -28,35 +28,31 @@ type nodeProfile struct {
 
 // profile starts CPU profiles of Quorate's nodes if the load asks for them. The function end waits
 // for the profiles, and returns them in the order of the nodes. The saved files are named
-// master-WORK.pprof and slaveN-WORK.pprof, where N is the node's number, or nodeN-WORK.pprof with
-// clients on all nodes.
+// master-WORK.pprof and slaveN-WORK.pprof, where N is the node's number.
 func profile(s system, work string, l load) (end func() []nodeProfile) {
 	q := nodes(s)
 	if q == nil || !l.profile {
 		return func() []nodeProfile { return nil }
 	}
-	work = strings.ReplaceAll(strings.Split(work, " consumer")[0], ", ", "")
-	if o, ok := s.(*quorateClient); ok && o.openWire {
+	work = strings.NewReplacer(", ", "", " ", "").Replace(strings.Split(work, " consumer")[0])
+	if g, ok := s.(*goClients); ok && g.protocol == openWire {
 		work += "-openwire"
-	}
-	if _, ok := s.(*javaClients); ok {
-		work += "-java"
 	}
 	if _, ok := s.(*overAMQP); ok {
 		work += "-amqp"
+	}
+	if q.route != toMaster {
+		work += "-relayed"
 	}
 	if q.otherBuild {
 		work += "-other"
 	}
 	var wg sync.WaitGroup
-	all := make([]nodeProfile, len(q.stomp))
+	all := make([]nodeProfile, len(q.console))
 	for i := range all {
 		wg.Go(func() {
 			p, name := nodeProfile{role: "slave"}, fmt.Sprint("slave", i)
-			if q.spread { // an open port does not identify the master
-				name = fmt.Sprint("node", i)
-			} else if c, err := dialStomp(q.stomp[i], ""); err == nil {
-				c.Close()
+			if q.serves(i) {
 				p.role, name = "master", "master"
 			}
 			if p.data, p.err = q.profile(i, l.time); p.err == nil && profiles != "" {
@@ -77,11 +73,13 @@ func profile(s system, work string, l load) (end func() []nodeProfile) {
 // nodes returns the Quorate cluster behind s, or nil if s is another broker.
 func nodes(s system) *quorate {
 	var of server = s
-	if o, ok := s.(*overAMQP); ok {
-		of = o.server
-	}
-	if j, ok := s.(*javaClients); ok {
-		of = j.system
+	switch clients := s.(type) {
+	case *overAMQP:
+		of = clients.server
+	case *overMQTT:
+		of = clients.server
+	case *goClients:
+		of = clients.broker
 	}
 	if q, ok := of.(interface{ nodes() *quorate }); ok {
 		return q.nodes()

@@ -4,7 +4,9 @@ import (
 	"encoding/xml"
 	"errors"
 	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,6 +79,44 @@ func TestSerialLimit(t *testing.T) {
 	}
 	if cells, titles := cost.column(), serialTitles(); len(cells) != len(titles) {
 		t.Errorf("got %d cells for %d rows", len(cells), len(titles))
+	}
+}
+
+func TestWorstGapComesFirst(t *testing.T) {
+	var all []result
+	for id, rates := range map[string][]float64{"quorate": {200, 90}, "slave": {160, 84}, "other": {100, 100}, "other-slave": {320, 28}, "activemq": {50, 30}} {
+		for i, rate := range rates {
+			all = append(all, result{id: id, system: id, work: []string{"send", "drain"}[i], rate: rate})
+		}
+	}
+	all = append(all, result{id: "quorate", system: "quorate", work: "receive", absent: "failed"})
+	var got []string
+	for _, row := range gapRows(all, []string{"quorate", "other", "activemq", "slave", "other-slave", "nats"}) {
+		got = append(got, regexp.MustCompile(` \(.*?\)`).ReplaceAllString(strings.Join(row, "|"), ""))
+	}
+	want := []string{
+		"workload|route|operations/s|ratio to quorate, directly|ratio to other|ratio to activemq",
+		"receive|directly|failed|—|—|—",
+		"send|through a slave|160|0.80|0.50|3.20",
+		"drain|directly|90|—|0.90|3.00",
+		"drain|through a slave|84|0.93|3.00|2.80",
+		"send|directly|200|—|2.00|4.00",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestCountsTable(t *testing.T) {
+	var all []result
+	for _, flushes := range []float64{1, 9, 2} {
+		all = append(all, result{work: "b", system: "Quorate", counts: []nodeCounts{{flushes, 19}, {1, 13}}}, result{work: "b", system: "NATS"})
+	}
+	var out strings.Builder
+	countsTable(&out, all)
+	want := "| workload | per operation: master / slave | log flushes | context switches | | --- | --- | --- | --- | | b | Quorate | 2.00 / 1.00 | 19.00 / 13.00 |"
+	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

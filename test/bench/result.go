@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"runtime"
@@ -24,6 +25,7 @@ type result struct {
 	stolen       float64 // percentage of the processor time that the host withheld
 
 	messages int64
+	counts   []nodeCounts  // per message, of the master and a slave; empty for other brokers
 	nodes    []nodeProfile // empty unless the nodes were profiled
 
 	id     string // the system's name in the -systems flag
@@ -32,6 +34,9 @@ type result struct {
 }
 
 func (r result) String() string {
+	if r.absent != "" {
+		return r.work + ": " + r.absent
+	}
 	return fmt.Sprintf("%s: %.0f/s, p50 %v, p99 %v, p99.9 %v, CPU %.2f s/100k/replica, written %.2f, RSS %d MB, stolen %.0f%%",
 		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), formatDuration(r.p999), r.cpu, r.written, r.rss>>20, r.stolen)
 }
@@ -43,6 +48,7 @@ type measurement struct {
 	load         load
 	lat          latencies
 	before       usage
+	counting     *counting
 	selfCPU      float64
 	stolen       float64
 	began        time.Time
@@ -53,6 +59,7 @@ func beginMeasurement(s system, work string, l load) *measurement {
 	m := &measurement{s: s, r: result{work: work, system: s.Name()}, load: l}
 	waitIdle(m.s.Pids())
 	m.waitProfiles = profile(s, work, l)
+	m.counting = beginCounting(s)
 	m.before, m.selfCPU, m.stolen, m.began = usageOf(s.Pids()), cpuSelf(), stolenTime(), time.Now()
 	return m
 }
@@ -64,8 +71,10 @@ func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	took := time.Since(m.began)
 	self := cpuSelf() - m.selfCPU
 	m.r.stolen = 100 * (stolenTime() - m.stolen) / took.Seconds() / float64(runtime.NumCPU())
+	counts, countErr := m.counting.end(n)
+	m.r.counts = counts
 	m.r.nodes, m.r.messages = m.waitProfiles(), n
-	if err != nil {
+	if err := errors.Join(err, countErr); err != nil {
 		return nil, err
 	}
 	if n == 0 {
@@ -148,7 +157,7 @@ func summary(g []result) result {
 	return median(g)
 }
 
-// table prints the medians over all rounds as a Markdown table.
+// table prints the medians over all rounds as a Markdown table, followed by the counts of Quorate's nodes.
 func table(w io.Writer, all []result) {
 	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "p99.9", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB", "stolen %"}}
 	for _, g := range groups(all) {
@@ -157,6 +166,7 @@ func table(w io.Writer, all []result) {
 		rows = append(rows, cells)
 	}
 	markdown(w, rows)
+	countsTable(w, all)
 }
 
 // row returns the cells for the rounds of one workload and broker.

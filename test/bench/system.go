@@ -32,6 +32,24 @@ type server interface {
 	Pids() []int
 }
 
+// A protocol is the scheme of a connector's URI.
+type protocol string
+
+const (
+	stomp    protocol = "stomp"
+	openWire protocol = "tcp"
+	amqp10   protocol = "amqp"
+	mqtt311  protocol = "mqtt"
+)
+
+// A broker is a system with a connector for every protocol: Quorate or ActiveMQ. Its own producers
+// and consumers use STOMP.
+type broker interface {
+	system
+	// addresses returns the addresses that a new connection tries, in order. It is valid after Start.
+	addresses(p protocol) []string
+}
+
 // An unsupportedError reports that a broker, or the benchmark's client for it, lacks a feature that a
 // workload needs. Its text appears in the table instead of a rate.
 type unsupportedError string
@@ -68,28 +86,26 @@ var systems = []struct {
 }{
 	{"quorate", func() system { return &quorate{} }},
 	{"other", func() system { return &quorate{otherBuild: true} }},
-	{"spread", func() system { return &quorate{spread: true} }},
-	{"tls", func() system { return &quorate{tls: true} }},
+	{"slave", func() system { return &quorate{route: throughSlave} }},
+	{"other-slave", func() system { return &quorate{route: throughSlave, otherBuild: true} }},
+	{"spread", func() system { return &quorate{route: toAllNodes} }},
 	{"rtt0", func() system { return &distant{} }},
 	{"rtt2", func() system { return &distant{roundTrip: 2 * time.Millisecond} }},
 	{"rtt30", func() system { return &distant{roundTrip: 30 * time.Millisecond} }},
-	{"stomp", func() system { return &quorateClient{} }},
-	{"openwire", func() system { return &quorateClient{openWire: true} }},
+	{"stomp", func() system { return &goClients{&quorate{}, stomp} }},
+	{"openwire", func() system { return &goClients{&quorate{}, openWire} }},
 	{"nats", func() system { return newNats(true) }},
 	{"nats-default", func() system { return newNats(false) }},
 	{boundID, func() system { return &bound{} }},
 	{"rabbitmq", func() system { return &rabbit{} }},
 	{"activemq", func() system { return &activemq{} }},
-	{"activemq-openwire", func() system { return &activemqOpenWire{} }},
-	{"mqtt", func() system { return newQuorateMQTT() }},
-	{"mosquitto", func() system { return &mosquitto{} }},
-	{"amqp", func() system { return quorateAMQP(false) }},
-	{"other-amqp", func() system { return quorateAMQP(true) }},
+	{"activemq-openwire", func() system { return &goClients{&activemq{}, openWire} }},
+	{"mqtt", func() system { return withMQTT(&quorate{}) }},
+	{"mosquitto", func() system { return mosquittoMQTT() }},
+	{"amqp", func() system { return withAMQP(&quorate{}) }},
+	{"other-amqp", func() system { return withAMQP(&quorate{otherBuild: true}) }},
 	{"rabbitmq-amqp", rabbitAMQP},
 	{"artemis-amqp", artemisAMQP},
-	{"java", func() system { return quorateJava(&quorate{}) }},
-	{"other-java", func() system { return quorateJava(&quorate{otherBuild: true}) }},
-	{"activemq-java", activemqJava},
 }
 
 func newSystem(name string) (system, error) {

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,6 +93,26 @@ func (t *tally) verify(sent total) error {
 		return fmt.Errorf("%w: the count of %d is right, but the checksum is not", errMismatch, sent.count)
 	}
 	return nil
+}
+
+// receiveUntilComplete calls receive, and interrupts its read from c when other consumers have received
+// the remaining messages. The caller then has ten seconds to close the connection in order.
+func receiveUntilComplete(c net.Conn, t *tally, lat *latencies, receive func(*tally) ([]time.Duration, error)) error {
+	woken := make(chan struct{})
+	go func() {
+		defer close(woken)
+		<-t.done
+		_ = c.SetReadDeadline(time.Now())
+	}()
+	ds, err := receive(t)
+	lat.add(ds)
+	complete := t.finished()
+	t.end()
+	<-woken
+	if !complete {
+		return err
+	}
+	return c.SetReadDeadline(time.Now().Add(10 * time.Second))
 }
 
 func (t *tally) end() { t.once.Do(func() { close(t.done) }) }

@@ -74,12 +74,15 @@ func usageOf(pids []int) usage {
 	return u
 }
 
-// waitIdle waits up to four seconds for the processes to become idle, so that a broker's deferred
+// settle is the longest time that waitIdle waits.
+var settle = 4 * time.Second
+
+// waitIdle waits for the processes to become idle, so that a broker's deferred
 // work is attributed to the workload that caused it.
 func waitIdle(pids []int) {
 	const interval = 250 * time.Millisecond
 	quiet, before := 0, usageOf(pids)
-	for range 16 {
+	for range settle / interval {
 		<-time.After(interval)
 		now := usageOf(pids)
 		if now.cpu-before.cpu < 0.1*interval.Seconds()*float64(len(pids)) {

@@ -58,15 +58,15 @@ func TestRatiosPairTheRounds(t *testing.T) {
 	for round, rates := range [][2]float64{{100, 50}, {300, 100}, {200, 200}} {
 		all = append(all, result{id: "quorate", work: "a", round: round, rate: rates[0]}, result{id: "nats", work: "a", round: round, rate: rates[1]})
 	}
-	if got, want := roundRatios(all, "a", "quorate", "nats", rateOf), "2.00 (1.00–3.00)"; got != want {
+	if got, want := roundRatios(all, "a", "quorate", "nats", rateOf).String(), "2.00 (1.00–3.00)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	all[5].absent = "failed the verification"
-	if got, want := roundRatios(all, "a", "quorate", "nats", rateOf), "2.50 (2.00–3.00), reference failed in 1 of 3 rounds"; got != want {
+	if got, want := roundRatios(all, "a", "quorate", "nats", rateOf).String(), "2.50 (2.00–3.00), reference failed in 1 of 3 rounds"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	all[0].absent = "failed the verification"
-	if got := roundRatios(all, "a", "quorate", "nats", rateOf); got != "failed" {
+	if got := roundRatios(all, "a", "quorate", "nats", rateOf).String(); got != "failed" {
 		t.Errorf("with a failed round: got %s, want failed", got)
 	}
 }

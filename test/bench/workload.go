@@ -3,13 +3,16 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
 // A load holds the parameters of the workloads.
 type load struct {
 	size        int           // body size in bytes
+	sizes       []int         // body sizes of the protocol workloads
 	time        time.Duration // how long messages are sent
+	warmUp      time.Duration // how long the Java and protocol workloads run before their measurement
 	depth       int           // number of messages that workload d drains
 	limit       time.Duration // time limit for filling, for draining, and for waiting for the next message
 	queues      int           // number of queues in workload f
@@ -17,6 +20,7 @@ type load struct {
 	clients     int           // number of connections in mode idle
 	rate        int           // messages per second in the end-to-end workloads; 0 means as many as possible
 	profile     bool          // take CPU profiles of Quorate's nodes
+	java        *javaClient   // runs the Java workloads
 }
 
 // A workload's run function expects a started system and returns its results.
@@ -26,7 +30,10 @@ type workload struct {
 }
 
 // workloads lists the workloads in table order.
-var workloads = []workload{
+var workloads = slices.Concat(letterWorkloads, javaWorkloads, protocolWorkloads)
+
+// letterWorkloads use the clients of the system.
+var letterWorkloads = []workload{
 	{"a", "16 producers, 100 unconfirmed messages each", manyProducers},
 	{"b", "one synchronous producer", oneProducer},
 	{"c", "4 producers and 4 consumers, end to end", endToEnd},
@@ -40,6 +47,13 @@ var workloads = []workload{
 	{"k", "4 producers, messages of 256 KiB", largeMessages},
 	{"l", "workload c at 70 % of its maximum rate", fixedLoad},
 	{"m", "64 producers, 200 unconfirmed messages each", deepPipelines},
+}
+
+func workloadNames(ws []workload) (names []string) {
+	for _, w := range ws {
+		names = append(names, w.name)
+	}
+	return names
 }
 
 const (
