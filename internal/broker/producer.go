@@ -128,6 +128,11 @@ type Producing interface {
 	// and timestamp correction do not apply. failed is the number of failed deliveries at that broker.
 	SendTo(to Subscription, m *message.Message, failed uint32, tx Tx, done func(error)) error
 
+	// Stalled reports that the protocol has read nothing for several seconds, because the given number of
+	// requests wait for blocked sends. If the client's own unread acknowledgements keep a queue full, that
+	// many sends with Producer.NoReply may exceed the queue's limit. Any goroutine may call Stalled.
+	Stalled(requests int)
+
 	// CountRefused records a message that the protocol confirms although the broker has not accepted
 	// it, because the protocol cannot report the refusal.
 	CountRefused(m *message.Message)

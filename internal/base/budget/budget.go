@@ -16,6 +16,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/limits"
@@ -61,6 +62,8 @@ var (
 type Budget struct {
 	memory int64
 	bodies bodies
+
+	lingering atomic.Int64 // see Linger
 
 	mu        sync.Mutex
 	free      int // bytes left in the pool

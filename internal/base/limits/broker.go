@@ -25,6 +25,8 @@ var connections = []Limit{
 		Beyond: "The connection uses the shared buffer in the next row."},
 	{Resource: "Requests queued after blocked sends", Scope: "node", Value: BlockedMemory.Base, Unit: Bytes,
 		Beyond: "The node stops reading from the connection, including its acknowledgements, until the send ends. Each connection leaves a quarter of the available space to the others."},
+	{Resource: "Disconnected clients whose sends are blocked", Scope: "node", Source: "base/budget.maxLingering",
+		Beyond: "The sends of a further client are discarded after five minutes."},
 	{Resource: "Sessions, transaction ids, AMQP control links, MQTT topic aliases, STOMP's temporary names, and OpenWire's cache beyond 256 KiB", Scope: "connection", Source: "protocol/duplex.ownState", Unit: Bytes,
 		Beyond: "The connection uses the shared limit in the next row."},
 	{Resource: "These objects of all connections; grows with `broker.memory`", Scope: "node", Value: StateMemory.Base, Unit: Bytes,

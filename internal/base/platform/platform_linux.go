@@ -54,6 +54,16 @@ func Unresponsive(c syscall.RawConn, d time.Duration) bool {
 	return silent >= d && (info.Retransmits >= 2 || info.Probes >= 2)
 }
 
+// PeerClosed reports whether a socket will receive nothing beyond its unread input, because either
+// end has closed it or the connection has failed.
+func PeerClosed(c syscall.RawConn) bool {
+	var ready int
+	closed := c.Control(func(fd uintptr) {
+		ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0) // after an error, the caller asks again later
+	})
+	return closed != nil || ready > 0
+}
+
 // withAlias calls do with a short name for path, for the address of a Unix socket.
 func withAlias(path string, do func(string) error) error {
 	dir, err := os.Open(filepath.Dir(path))

@@ -20,6 +20,9 @@ func StartWriteback(uintptr, int64, int64) {}
 // timeout close the connection to an unresponsive peer.
 func Unresponsive(syscall.RawConn, time.Duration) bool { return false }
 
+// PeerClosed always reports false. On these systems, the next write shows that a peer has gone.
+func PeerClosed(syscall.RawConn) bool { return false }
+
 // withAlias reaches the directory through a temporary symbolic link.
 func withAlias(path string, do func(string) error) error {
 	dir, err := filepath.Abs(filepath.Dir(path))

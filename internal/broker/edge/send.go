@@ -199,3 +199,10 @@ func (c *line) SendOnce(owner, name string, m *message.Message, done func(error)
 	q.Value = relaywire.Encode([2]string{owner, name})
 	return c.send(q, m, nil, done)
 }
+
+// Stalled records nothing for the next master, because the protocol repeats the call.
+func (c *line) Stalled(requests int) {
+	c.ec.e.mu.Lock()
+	defer c.ec.e.mu.Unlock()
+	c.ec.report(relaywire.CallStalled, 0, requests)
+}

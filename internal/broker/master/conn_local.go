@@ -63,6 +63,7 @@ type connection struct {
 
 	unackedBytes atomic.Int64 // see countUnacked
 	blockedBytes atomic.Int64 // see overBlockedLimit
+	stall        stall
 	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
 
 	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit

@@ -64,6 +64,8 @@ type blockedSend struct {
 	timer   *time.Timer   // runs for timeout, if that is positive
 	timeout time.Duration // 0: no limit; negative: the send fails without waiting
 	size    int64         // its part of the blockedBytes of u and c
+	used    volume        // of the full queue; see passesLimit
+	changed time.Time     // when used was first seen
 	logged  bool
 	excess  bool // see overBlockedLimit
 	failed  bool // the send was refused, or its connection ended

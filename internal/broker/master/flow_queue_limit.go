@@ -377,6 +377,10 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 		if o == nil {
 			return rv, nil
 		}
+		if !o.tooLarge() && o.box.bounded(false) && c.passesLimit(first, o, b) {
+			rv.force()
+			return rv, nil
+		}
 		c.master.admission.release(inFlight)
 		waits := o.box.bounded(false)
 		if again, _ := needs(); again[o.box] != rv[o.box] { // the limit no longer applies, or the original of a duplicate has arrived
@@ -387,6 +391,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 		}
 		if b == nil {
 			b = c.master.usage.block(c, o.box.dest, o, first)
+			b.used, b.changed = o.used, b.since
 		}
 		if b.why = o; !o.policy.ProducerFlowControl {
 			b.stop()

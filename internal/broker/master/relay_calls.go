@@ -37,6 +37,7 @@ func init() {
 	handle(relaywire.CallMayProduce, withError((*localConn).MayProduce))
 	handle(relaywire.CallAddProducer, setter(func(c *localConn, a relaywire.Pair[string, message.Destination]) { c.AddProducer(a.A, a.B) }))
 	handle(relaywire.CallRemoveProducer, setter((*localConn).RemoveProducer))
+	handle(relaywire.CallStalled, setter((*localConn).Stalled))
 	handle(relaywire.CallCountRefused, withError(func(c *localConn, w *relaywire.Message) error {
 		m, err := w.Decode()
 		if err == nil {

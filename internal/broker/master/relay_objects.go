@@ -3,7 +3,6 @@ package master
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/relaywire"
@@ -93,9 +92,6 @@ func (c *localConn) prepareEnd(end relaywire.ConnEnd) {
 	}
 }
 
-// closeTimeout is how long blocked sends may continue after their client has disconnected.
-const closeTimeout = 5 * time.Minute
-
 // close ends the connection. If sends are blocked, it first only releases the consumers and the
 // client id, because a program that does not wait for responses may exit after its last send.
 //
@@ -126,13 +122,8 @@ func (q *relayRequest) close(end relaywire.ConnEnd, done func(int64, error)) {
 	}
 	rc.rl.active.Add(-1) // the request is started again when the sends have ended
 	rc.rl.master.relays.served.Go(func() {
-		timeout := time.NewTimer(closeTimeout)
-		defer timeout.Stop()
-		select {
-		case <-timeout.C:
-			c.Cancel()
-		case <-c.Ctx.Done():
-		}
+		defer c.Budget().Linger(c.Cancel)()
+		<-c.Ctx.Done()
 	})
 }
 

@@ -189,6 +189,10 @@ func (s *subscription) register(authorized *broker.Principal, opened uint64) err
 		s.end(queue.Seen)
 		return broker.ClosedError("subscribe")
 	}
+	if c.left.Load() { // the request was queued behind a blocked send, and a later one may block too
+		c.endSubscriptions()
+		return nil
+	}
 	if c.Principal.Load() != authorized {
 		if err := s.recheckAccess(); err != nil {
 			s.Close(nil)

@@ -56,6 +56,7 @@ var (
 	CallMayProduce     = Call[message.Destination, None]{"MayProduce", repeatable}
 	CallAddProducer    = Call[Pair[string, message.Destination], None]{"AddProducer", repeatable}
 	CallRemoveProducer = Call[string, None]{"RemoveProducer", repeatable}
+	CallStalled        = Call[int, None]{"Stalled", repeatable}
 	CallCountRefused   = Call[*Message, None]{"CountRefused", repeatable}
 )
 

@@ -163,6 +163,7 @@ func (c *connection) open(o *wire.Open) error {
 	}
 	c.mu.Lock()
 	c.SetBudget(bc.Budget())
+	c.Watch(bc)
 	c.bc = bc
 	c.mu.Unlock()
 	if c.opt.UserIDs {

@@ -15,7 +15,7 @@ const Waiting = 1 << 20
 const (
 	takeOverDelay   = 20 * time.Millisecond // another goroutine takes over reading when a request has blocked for one to two times this duration
 	overhead        = 512                   // bytes charged for each request in addition to its message
-	recheckInterval = time.Second           // interval between checks for free space in the shared queue space
+	recheckInterval = time.Second           // interval between checks for free space in the shared queue space, and of an unread socket
 )
 
 // usedPerFree limits a connection's part of a shared space to this multiple of the free bytes. One connection
@@ -53,6 +53,7 @@ type job struct {
 type Turns struct {
 	work   *sync.WaitGroup
 	read   func()
+	watch  func()                        // if not nil, runs on its own goroutine from the first blocked request until watched returns 0
 	input  **requestMemory               // where the reader keeps the memory of its current request; see Conn.Handle
 	budget atomic.Pointer[budget.Budget] // nil before the login, when all frames are small
 	closed atomic.Bool
@@ -65,6 +66,8 @@ type Turns struct {
 	mu        sync.Mutex
 	changed   sync.Cond // uses mu; signalled when a job leaves a Line, a Line is no longer busy, or on Close
 	busy      int       // number of busy Lines
+	queued    int       // number of jobs in all Lines
+	watching  bool      // watch is running
 	bytes     int       // queued bytes that are charged to this connection
 	shared    int       // queued bytes that are charged to sharedUsed
 	timer     *time.Timer
@@ -96,6 +99,7 @@ func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 				j.memory, *t.input = *t.input, nil
 			}
 			l.waiting = append(l.waiting, j)
+			t.queued++
 			return true
 		}
 		timer := time.AfterFunc(recheckInterval, t.wakeWaiters)
@@ -210,6 +214,10 @@ func (t *Turns) takeOver() {
 	t.busy++
 	t.reader.Add(1)
 	t.work.Add(1)
+	if t.watch != nil && !t.watching {
+		t.watching = true
+		t.work.Go(t.watch)
+	}
 	if t.input != nil {
 		t.limitTurns(*t.input)
 	}
@@ -240,6 +248,7 @@ func (t *Turns) Finish(l *Line) {
 		j := l.waiting[0]
 		l.waiting[0] = job{}
 		l.waiting = l.waiting[1:]
+		t.queued--
 		if j.shared && j.size > Waiting { // it may block too, and so stays charged
 			j.memory = &requestMemory{size: j.size, shared: true}
 			t.shared -= j.size
@@ -255,6 +264,7 @@ func (t *Turns) Finish(l *Line) {
 		t.release(j)
 		j.memory.release()
 	}
+	t.queued -= len(l.waiting)
 	l.waiting = nil
 	l.busy.Store(false)
 	t.busy--
@@ -269,6 +279,14 @@ func (t *Turns) Blocked() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.busy > 0 && !t.closed.Load()
+}
+
+// watched returns the number of blocked and queued requests. After 0, the caller must end watch.
+func (t *Turns) watched() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.watching = t.busy > 0
+	return t.busy + t.queued
 }
 
 // Idle waits until no request is blocked or queued, or until the connection closes.

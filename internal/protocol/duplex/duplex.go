@@ -7,7 +7,8 @@
 // acknowledgements must still be read, because they may free the space that the request needs [S4].
 // A second goroutine therefore takes over reading. Requests that must stay behind the blocked
 // request wait in its request queue, a Line. The size of waiting requests is limited per connection
-// and across all connections. At the limit, reading pauses.
+// and across all connections. At the limit, reading pauses. A third goroutine then reports the client's
+// disconnect, or the lasting pause, to the broker; see [Client].
 //
 // # Writing
 //
@@ -36,7 +37,6 @@ import (
 const (
 	finalWriteTimeout = 5 * time.Second // time allowed for writing the final item
 	lingerTimeout     = 2 * time.Second // time for the client to read the final item and disconnect
-	drainTimeout      = 5 * time.Minute // time that blocked messages may wait after their sender has disconnected
 )
 
 // Reasons for closing a connection.
@@ -101,13 +101,16 @@ type Conn[T any] struct {
 
 	// Guarded by the lock.
 	Queue       []T
-	Owed        int  // number of pending responses that are not yet written
-	Ending      bool // the final item is queued, and no more requests are handled
-	Broken      bool // writing has stopped permanently
-	linger      bool // the final item is written, and the client has time to read it
-	dismissed   bool // the final item does not wait for the lease; see Dismiss
-	inputClosed bool // the client has stopped sending and may not be reading; a write error does not close the connection
-	gone        bool // reading has failed, so the broker returns the client's deliveries; no output waits for the lease
+	Owed        int    // number of pending responses that are not yet written
+	Ending      bool   // the final item is queued, and no more requests are handled
+	Broken      bool   // writing has stopped permanently
+	linger      bool   // the final item is written, and the client has time to read it
+	dismissed   bool   // the final item does not wait for the lease; see Dismiss
+	inputClosed bool   // the client has stopped sending and may not be reading; a write error does not close the connection
+	gone        bool   // reading has failed, so the broker returns the client's deliveries; no output waits for the lease
+	abandoned   bool   // the client has disconnected, and the reader still handles the rest of its input
+	client      Client // see Watch
+	endLinger   func() // not nil once the broker knows that the client has left blocked requests behind
 	cause       error
 	writer      writer
 	finalItem   *T // see Part; constant once writer.parting is set
@@ -129,6 +132,7 @@ func (c *Conn[T]) Init(conn net.Conn, lock *sync.Mutex, s Speaker[T], read func(
 		defer c.survivePanic(new(error))
 		read()
 	})
+	c.Turns.watch = c.watch
 }
 
 // Read reads from the client. Any input restarts the inactivity timeout.
@@ -163,7 +167,8 @@ func (c *Conn[T]) WaitForWriter(limit int) bool {
 	for !c.Broken && !c.Ending && (c.Owed >= limit || c.writer.text >= maxQueuedText) {
 		c.Room.Wait()
 	}
-	return !c.Broken || c.writer.parting && !c.Turns.Closed()
+	readsOn := c.writer.parting || c.abandoned
+	return !c.Broken || readsOn && !c.Turns.Closed()
 }
 
 // IsEnding reports whether the final item is queued.
@@ -244,15 +249,21 @@ func (c *Conn[T]) OutliveHalf(notifyBroker func()) {
 	}
 }
 
-// drain waits until no request is blocked. It closes the connection after drainTimeout.
+// drain waits until no request is blocked.
 func (c *Conn[T]) drain(notifyBroker func()) {
+	c.stayBehind(notifyBroker)
+	c.Turns.Idle()
+}
+
+// stayBehind reports the client's disconnect, and keeps the connection for its blocked requests.
+func (c *Conn[T]) stayBehind(notifyBroker func()) {
 	c.lock.Lock()
 	c.inputClosed = true
+	if c.endLinger == nil {
+		c.endLinger = c.Turns.budget.Load().Linger(func() { c.End(ErrGone) })
+	}
 	c.lock.Unlock()
 	c.AfterFlush(notifyBroker)
-	timeout := time.AfterFunc(drainTimeout, func() { c.End(ErrGone) })
-	defer timeout.Stop()
-	c.Turns.Idle()
 }
 
 // Answer waits until all pending responses are written, for at most finalWriteTimeout. It is for a
@@ -306,4 +317,7 @@ func (c *Conn[T]) CleanUp() {
 	c.hangUp()
 	c.Work.Wait()
 	c.memory.release()
+	if c.endLinger != nil {
+		c.endLinger()
+	}
 }

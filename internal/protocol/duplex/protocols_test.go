@@ -216,6 +216,8 @@ func TestEnds(t *testing.T) {
 							t.Error("the server has not paused reading")
 						}
 						do(n, client)
+						time.Sleep(time.Minute)
+						n.Hold(false, false) // blocked sends outlive their client
 						<-done
 						client.Close()
 					})

@@ -4,10 +4,7 @@ import (
 	"errors"
 	"os"
 	"sync"
-	"syscall"
 	"time"
-
-	"github.com/quorate/quorate/internal/base/platform"
 )
 
 // FullBuffer is the number of buffered bytes that triggers a write.
@@ -156,11 +153,15 @@ func (c *Conn[T]) writeFailed(err error) {
 	c.lock.Lock()
 	inputClosed := c.inputClosed
 	c.lock.Unlock()
-	if inputClosed || c.opt.ReadAfterReset && (errors.Is(err, syscall.EPIPE) || platform.Is(err, syscall.ECONNRESET)) {
-		c.stopWriting()
-	} else {
+	switch {
+	case inputClosed:
+	case c.Turns.Blocked() && (isReset(err) || c.peerClosed()):
+		c.abandon()
+	case !c.opt.ReadAfterReset || !isReset(err):
 		c.End(err)
+		return
 	}
+	c.stopWriting()
 }
 
 var errDismissed = errors.New("the client is being disconnected")

@@ -77,6 +77,7 @@ func (c *connection) connect(p *wire.Connect) error {
 	}
 	c.mu.Lock()
 	c.SetBudget(bc.Budget())
+	c.Watch(watcher{c})
 	c.bc = bc // locked because the client's next connection may already be closing this connection
 	referred := c.mu.referred
 	c.mu.Unlock()

@@ -220,6 +220,16 @@ func (c *connection) notifyClosed() {
 	}
 }
 
+// A watcher is the duplex.Client of a connection.
+type watcher struct{ c *connection }
+
+func (w watcher) Stalled(requests int) { w.c.bc.Stalled(requests) }
+
+func (w watcher) Leave() {
+	w.c.detachSession()
+	w.c.notifyClosed()
+}
+
 // closeAfterLastPacket ends the connection. If a final packet is pending, it first discards input
 // for a short time, so that the client receives the packet instead of a TCP reset.
 func (c *connection) closeAfterLastPacket() {

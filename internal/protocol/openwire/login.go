@@ -55,6 +55,7 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 	c.queues.main.conn = bc
 	c.mu.Lock()
 	c.SetBudget(bc.Budget())
+	c.Watch(bc)
 	c.bc = bc
 	c.mu.Unlock()
 	c.sender = bc.Sender()

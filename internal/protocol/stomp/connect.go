@@ -50,6 +50,7 @@ func (s *session) connect(f *frame.Frame) error {
 	}
 	s.mu.Lock()
 	s.SetBudget(bc.Budget())
+	s.Watch(watcher{s})
 	s.bc = bc
 	s.mu.Unlock()
 	bc.AddProducer(s.id+":-1:1", message.Destination{}) // anonymous, as in ActiveMQ, so no destination counts it

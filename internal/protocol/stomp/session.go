@@ -207,6 +207,22 @@ func (s *session) notifyClosed() {
 	}
 }
 
+// A watcher is the duplex.Client of a session.
+type watcher struct{ s *session }
+
+func (w watcher) Leave() { w.s.bc.Leave() }
+
+// Stalled probes only a consumer, because the reset discards what an exited client has not yet transmitted.
+func (w watcher) Stalled(requests int) {
+	w.s.mu.Lock()
+	consumes := len(w.s.mu.subs) > 0
+	w.s.mu.Unlock()
+	if consumes {
+		w.s.Probe([]byte{'\n'})
+	}
+	w.s.bc.Stalled(requests)
+}
+
 var errHeartBeatTimeout = errors.New("heart-beat timeout: the client sent nothing within the negotiated interval")
 
 // Close ends the connection at the broker's request. It does not block. If the outcome of requests

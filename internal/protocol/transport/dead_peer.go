@@ -42,6 +42,17 @@ func (s *Server) closeDeadPeers() {
 	}
 }
 
+// PeerClosed reports whether the peer has closed or reset the connection, even if input is still unread.
+// It also reports a connection that the server has closed.
+func (c *Conn) PeerClosed() bool {
+	tcp := c.tcp()
+	if tcp == nil {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	return err == nil && platform.PeerClosed(raw)
+}
+
 // tcp returns the underlying TCP connection, or nil if there is none.
 func (c *Conn) tcp() *net.TCPConn {
 	inner := c.Conn

@@ -87,6 +87,12 @@ func (c *Conn) Fault(err error) {
 	}
 }
 
+// PeerClosed calls PeerClosed on the underlying connection, if it has that method.
+func (c *Conn) PeerClosed() bool {
+	p, ok := c.Conn.(interface{ PeerClosed() bool })
+	return ok && p.PeerClosed()
+}
+
 // SetDismisser calls SetDismisser on the underlying connection, if it has that method.
 func (c *Conn) SetDismisser(d duplex.Dismisser) {
 	if s, ok := c.Conn.(interface{ SetDismisser(duplex.Dismisser) }); ok {
