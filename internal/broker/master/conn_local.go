@@ -76,6 +76,7 @@ type connection struct {
 	will        connWill
 	producerSet producerSet
 	order       deliveryOrder
+	search      connSearch
 	lastSub     atomic.Uint64 // number of the last subscription
 
 	ending sync.Mutex // held by endSubscriptions; locked before mu
@@ -114,6 +115,7 @@ func (c *localConn) Close() {
 		tx.abandon()
 	}
 	c.endSubscriptions()
+	c.master.trials.forget(c.connection)
 	for d := range temps {
 		c.endTempWithConn(d)
 	}

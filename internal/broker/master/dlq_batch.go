@@ -487,7 +487,7 @@ func (b *dlqMove) publish() {
 	}
 	b.count()
 	for _, box := range b.to.boxes {
-		box.enqueueVolatile(b.letter, nil, 0)
+		box.enqueueVolatile(b.letter, nil, 0, 0)
 	}
 	b.publishToTopics()
 }

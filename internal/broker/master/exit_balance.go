@@ -52,9 +52,9 @@ func (b *mailbox) enqueued(m *message.Message, bare bool, seq store.Seq, from *l
 }
 
 // enqueueVolatile hands a non-persistent message to the mailbox. The shard counts it.
-func (b *mailbox) enqueueVolatile(m *message.Message, from *localConn, admitted int64) {
+func (b *mailbox) enqueueVolatile(m *message.Message, from *localConn, admitted int64, failed uint32) {
 	b.stats.accept(m, false)
-	b.shard.arrive(event{kind: evVolatile, box: b, msg: m, from: from, bytes: admitted})
+	b.shard.arrive(event{kind: evVolatile, box: b, msg: m, from: from, bytes: admitted, failed: failed})
 }
 
 // pending returns the number of messages in the mailbox, stored and non-persistent.

@@ -52,6 +52,7 @@ type master struct {
 	deadLetters deadLetterRouter
 	admin       admin
 	orphanAcks  orphanAcks
+	trials      trials
 	accounts    accounts
 	trace       tracer
 	conns       connTable

@@ -116,6 +116,9 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 		return false, err
 	}
 	m = c.takeFedQueues(s, c.withoutForgeries(m))
+	if c.negotiated {
+		m = takeLosses(s, m)
+	}
 	if c.master.host.ManagesJobs(m.Destination) {
 		return true, c.manageJobs(m, done)
 	}

@@ -47,7 +47,7 @@ func (c *localConn) publishInMemory(s *outgoing, bytes int64, arrived bool) {
 	}
 	for _, box := range rest {
 		c.adviseQueue(s, box)
-		box.enqueueVolatile(s.msg, c, each)
+		box.enqueueVolatile(s.msg, c, each, s.failed)
 	}
 	if bytes > 0 {
 		c.master.admission.release(bytes)

@@ -173,6 +173,7 @@ func (s *shard) handle(ev *event) {
 			measureStored(ev.box.policy(), e, ev.msg)
 			if ev.failed > 0 {
 				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
+				inheritLosses(e, ev.msg)
 				s.logCount(ev.box.id, ev.box.pos(e), e.Count)
 			}
 			ev.box.preserveStartExcess(e, ev.msg)
@@ -182,7 +183,7 @@ func (s *shard) handle(ev *event) {
 		if ev.box.policy().Advise.Delivery && !ev.box.dest.Kind.IsTopic() {
 			s.master.observe(Event{Kind: MessageDelivered, Destination: ev.box.dest, Message: ev.msg})
 		}
-		s.volatile(ev.box, ev.msg, ev.from)
+		s.volatile(ev.box, ev.msg, ev.from, ev.failed)
 	case evPublish:
 		selected := false
 		for _, l := range ev.sources {
@@ -191,7 +192,7 @@ func (s *shard) handle(ev *event) {
 			}
 			if l.accepts(ev.msg, ev.from) {
 				if !ev.audit.repeats(l, ev.msg) {
-					s.volatile(l.box, ev.msg, ev.from)
+					s.volatile(l.box, ev.msg, ev.from, 0)
 				}
 				if ev.from == nil {
 					l.abortAtOverrun()
@@ -275,8 +276,8 @@ func (s *shard) settle(x *exit) {
 	box.gate.open()
 }
 
-// volatile adds a non-persistent message to a mailbox. from may be nil.
-func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
+// volatile adds a non-persistent message to a mailbox. from may be nil. failed is as in event.
+func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, failed uint32) {
 	if box.withheld.requests > 0 {
 		box.withhold(m, from)
 		return
@@ -298,6 +299,10 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 		s.master.trace.enqueued(box, m, 0, from, 0)
 	}
 	e := box.entryAt(queue.Place{Lane: box.lane(m)}, m)
+	if failed > 0 {
+		e.Count, e.Redelivered, e.Inherited = failed, true, false
+		inheritLosses(e, m)
+	}
 	box.open().ArriveVolatile(e)
 	box.preserveStartExcess(e, m)
 	s.mark(box)
@@ -421,6 +426,10 @@ func (s *shard) perform(box *mailbox) {
 		switch f.Action {
 		case queue.Deliver:
 			s.deliver(box, f)
+		case queue.AskTrial:
+			s.master.trials.ask(f)
+		case queue.BeginTrial:
+			s.master.trials.begin(f)
 		case queue.Load:
 			s.load(request{box: box, query: f.Query, key: box.list(f.Query.Source)})
 		case queue.Spill:

@@ -108,6 +108,9 @@ func (d *delivery) address(ms *master) {
 			d.Message = ms.withFedQueues(d.Message, record)
 		}
 	}
+	if d.sub().conn.negotiated && d.Destination.Kind == message.Queue && d.hasEntry() {
+		d.Message = withLosses(d.Message, d.entry)
+	}
 	if d.Destination != d.Message.Destination {
 		d.Message, d.AsSent = ms.router.addressed(d.Destination, d.Message, !d.sub().conn.isTool())
 	}

@@ -72,6 +72,7 @@ func (s *subscription) notifyShards(first, last uint64, how broker.Outcome) {
 		}
 	}
 	a.notifyShards(how)
+	s.conn.search.noteSettled() // a trial does not wait for a kept delivery
 }
 
 // settle settles a range and submits o. If d is not nil, it must be outstanding.

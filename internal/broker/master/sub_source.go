@@ -20,6 +20,9 @@ type source struct {
 	declined *declined   // nil until the consumer declines a message; only the shard uses it
 
 	route routeSelection // only the shard uses it
+
+	asked, trial *trial // its pending trial, and the last one that has delivered a suspect; guarded by trials.mu
+	admitted     *trial // see trial.deliver; only the shard uses it
 }
 
 // newSource creates a source for a mailbox.
@@ -29,6 +32,9 @@ func (s *subscription) newSource(box *mailbox) *source {
 	if s.selector != nil && box.durable == nil && !box.isTopicSubscriber() {
 		l.consumer.Selector = s.selector.String()
 		l.consumer.Match = box.matcher(s.selector)
+	}
+	if box.id != 0 && !s.conn.relaysMessages() {
+		l.consumer.OnTrial = &s.conn.search.onTrial
 	}
 	l.consumer.Pool = s.pool
 	return l
@@ -148,15 +154,20 @@ func (s *subscription) reopened() {
 	sources := s.sources
 	s.Mu.Unlock()
 	for _, l := range sources {
-		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
-			if l.box.machine != nil {
-				l.box.machine.Wake(l.consumer)
-			}
-		}})
+		l.wake()
 	}
 	if s.browser != nil {
 		s.browser.post(func() {})
 	}
+}
+
+// wake restarts dispatch to the consumer.
+func (l *source) wake() {
+	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
+		if l.box.machine != nil {
+			l.box.machine.Wake(l.consumer)
+		}
+	}})
 }
 
 // creditGranted restarts dispatch from a mailbox whose consumer has received a credit from its

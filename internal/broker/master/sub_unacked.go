@@ -19,6 +19,9 @@ func (d *delivery) cost() int64 { return ackBytes + int64(d.kilobytes)<<10 }
 // countUnacked adds bytes, which may be negative, to the unacknowledged deliveries of a subscription.
 // Mu is held.
 func (s *subscription) countUnacked(bytes int64) {
+	if bytes < 0 {
+		s.conn.search.noteSettled()
+	}
 	before := max(s.unackedBytes-freeUnacked, 0)
 	s.unackedBytes += bytes
 	change := max(s.unackedBytes-freeUnacked, 0) - before

@@ -8,13 +8,14 @@ import (
 
 // A Consumer receives messages from one Machine. The caller sets the exported fields before Add.
 type Consumer struct {
-	Value     any         // for the caller's use
-	Credit    int         // deliveries allowed now; initially the prefetch, then maintained by the machine; negative if overdrawn
-	Pool      *Pool       // credit shared with consumers of other machines, used instead of Credit; may be nil
-	Room      *ByteBudget // byte budget; the consumer receives nothing while it is full; may be nil
-	Priority  int         // consumers with a higher priority are served first; math.MaxInt also precedes the owners of message groups
-	Exclusive bool        // if there are exclusive consumers, only the first of them is served
-	Resumable bool        // the consumer may continue at another machine, and gets the effects Disowned and Started
+	Value     any          // for the caller's use
+	Credit    int          // deliveries allowed now; initially the prefetch, then maintained by the machine; negative if overdrawn
+	Pool      *Pool        // credit shared with consumers of other machines, used instead of Credit; may be nil
+	Room      *ByteBudget  // byte budget; the consumer receives nothing while it is full; may be nil
+	OnTrial   *atomic.Bool // set while a trial pauses the consumer's connection; if nil, suspects need no trial (see Loss)
+	Priority  int          // consumers with a higher priority are served first; math.MaxInt also precedes the owners of message groups
+	Exclusive bool         // if there are exclusive consumers, only the first of them is served
+	Resumable bool         // the consumer may continue at another machine, and gets the effects Disowned and Started
 	// Selector is the text of the consumer's selector. Consumers with the same text share a view.
 	// Match evaluates the selector on an Entry, whose Value may lack the body. Match is also called
 	// from other goroutines. A consumer without a selector receives all messages.
@@ -42,9 +43,9 @@ type Consumer struct {
 // machine.
 func (c *Consumer) Gone() bool { return c.removed }
 
-// canReceive reports whether c has credit, space in its byte budget, and no running trial.
+// canReceive reports whether c has credit, space in its byte budget, and no trial to wait for.
 func (c *Consumer) canReceive() bool {
-	if c.Room.Full() || c.trial != nil {
+	if c.Room.Full() || c.withheld() {
 		return false
 	}
 	if c.Pool != nil {
@@ -169,7 +170,7 @@ func (m *Machine) Leave(c *Consumer, reason Reason) {
 		m.activateAll()
 	}
 	if len(m.cs.all) == 0 {
-		m.gate = gate{}
+		m.gate, m.waiting = gate{}, nil
 	}
 }
 
@@ -197,8 +198,8 @@ func (m *Machine) Dry(c *Consumer) bool {
 	if c.removed || m.paused || m.halted {
 		return true
 	}
-	if c.trial != nil {
-		return true // a consumer that pulls a batch must settle the suspect first
+	if c.withheld() {
+		return !c.AwaitsTrial() // a consumer that pulls a batch must settle the suspect first
 	}
 	if o := m.cs.owner(); o != nil && o != c {
 		return true // another consumer is exclusive

@@ -5,7 +5,6 @@ package queue
 func (m *Machine) Dispatch(now int64) {
 	defer m.renewMarks(now)
 	m.releaseDue(now)
-	m.endTrials(now)
 	if m.overLimit {
 		m.evict()
 	}
@@ -60,7 +59,7 @@ func (m *Machine) waitForCredit() (more bool) {
 		m.skip(v)
 		for _, c := range v.members {
 			switch {
-			case c.Pool == nil || m.Dry(c):
+			case c.Pool == nil || c.withheld() || m.Dry(c):
 			case c.canReceive():
 				more = more || v.active || v.noCredit // c gained credit after deliverReady had skipped it
 			default:
@@ -237,15 +236,23 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 }
 
 // deliver delivers e to c. It returns false if another machine has taken the last credit of c's
-// pool.
+// pool, or if c must wait for a trial.
 func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
+	onTrial := e.suspect > 0 && m.needsTrial(c)
+	if onTrial && !c.admitted {
+		m.askTrial(e, c, now)
+		return false
+	}
 	ok, owed := m.take(c)
 	if !ok {
 		return false
 	}
-	e.holdsCredit, e.tried, e.marked = owed, false, true
-	if e.suspect {
-		m.beginTrial(e, c, now)
+	e.holdsCredit, e.tried, e.marked, c.admitted = owed, false, true, false
+	if e.suspect > 0 {
+		m.endWaits()
+		if onTrial {
+			m.emit(Effect{Action: BeginTrial, Entry: e, Consumer: c})
+		}
 	}
 	m.shrunk = false
 	if c.Room != nil {

@@ -83,6 +83,8 @@ const (
 	Disowned                 // the Resumable Consumer has lost the group Entry.Group, other than by its closing message
 	Started                  // the queue of the Resumable Consumer no longer waits for ConsumersBeforeDispatch or TimeBeforeDispatch
 	Mark                     // log Machine.Marks(N) after the earlier marks, then call MarksLogged or MarksFailed
+	AskTrial                 // Consumer waits for a trial of the suspect Entry; call Admit or Exempt, at the earliest after N milliseconds
+	BeginTrial               // the next effect delivers the suspect Entry to the admitted Consumer
 )
 
 // A Cause is the reason why a message is dead-lettered.

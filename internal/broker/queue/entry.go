@@ -127,13 +127,14 @@ type Entry struct {
 	offloaded bool // volatile, and has a copy in the source Offloaded
 	blocking  bool // unreadable when a view reached it, and not reloaded since; see view.blockAt
 	marked    bool // an application may have received it from this machine, so every renewal of the marks covers it
+	yields    bool // see Loss.Yields
 
 	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
 	Attempts uint32 // delayed redeliveries by the queue, excluding retries by clients
 	GroupSeq int32  // JMSXGroupSeq; -1 ends the group
 	deferred bool   // not Delayed now, but must not be delivered before e.when
 	diverted bool   // Held: dead-lettered with the cause AfterPurge
-	suspect  bool   // may have killed a consumer; see Loss
+	suspect  uint8  // repeated losses of the consumers that held it; see Loss
 	losses   uint8  // see Losses
 	Size     int    // bytes in memory while Value is set
 	Missing  int    // size of the missing body in bytes, if Bare
@@ -148,7 +149,7 @@ type Entry struct {
 
 	consumer  *Consumer
 	view      *view  // for an island, the view that selected it
-	when      int64  // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left
+	when      int64  // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left; Ready: see askTrial
 	retries   uint32 // the part of Count to which clients apply their own limits
 	heapIndex int32  // 1-based position in the delay heap, or 0
 }

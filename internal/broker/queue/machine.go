@@ -18,7 +18,7 @@ type Machine struct {
 	delays    delays
 	gate      gate
 	marks     marker
-	onTrial   []*Consumer // the consumers whose trial is running; see Loss
+	waiting   []*Consumer // the consumers that wait for a trial; see Loss
 	sweeps    [2]sweep
 	tail      uint64    // last Seq that arrived; a loaded page may contain later messages
 	sub       uint64    // last Sub assigned to a volatile message
@@ -109,6 +109,7 @@ func (m *Machine) arrive(e *Entry) bool {
 		m.window.list[i].purged = false                         // a message that arrives after Purge was not purged
 		if loaded := m.window.list[i]; e.Count > loaded.Count { // the count of a migrated message is logged after the message
 			loaded.Count, loaded.Redelivered, loaded.Inherited = e.Count, true, false
+			loaded.losses, loaded.suspect = max(loaded.losses, e.losses), max(loaded.suspect, e.suspect)
 		}
 		if loaded := m.window.list[i]; loaded.state.waiting() && m.oversized(e) {
 			m.dropExcess(loaded)

@@ -118,9 +118,6 @@ func (m *Machine) SetBack(ms int64) {
 	if m.gate.since != 0 {
 		m.gate.since -= ms
 	}
-	for _, c := range m.onTrial {
-		c.until -= ms
-	}
 	m.marks.reviewAt, m.marks.retryAt = max(m.marks.reviewAt-ms, 0), max(m.marks.retryAt-ms, 0)
 }
 
@@ -130,9 +127,6 @@ func (m *Machine) Due() int64 {
 	due := Earliest(m.gate.due(m), m.marks.wakeAt())
 	if len(m.delays.heap) > 0 {
 		due = Earliest(due, m.delays.heap[0].when)
-	}
-	for _, c := range m.onTrial {
-		due = Earliest(due, c.until)
 	}
 	return due
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
@@ -116,8 +117,15 @@ func (s *scenario) run(t *testing.T, out *strings.Builder, line string) {
 		s.consumer(first, a)
 	case "lose": // the consumer, and its oldest delivery
 		c := s.consumers[first]
-		s.m.Lose(c, Loss{Oldest: s.entries[words[2]], Alone: a.has("alone"), Counts: !a.has("bystander")})
+		s.m.Lose(c, Loss{Oldest: s.entries[words[2]], Proven: a.has("proven"), Counts: !a.has("bystander"), Yields: a.has("yields")})
 		s.m.Leave(c, Seen)
+	case "trial": // pauses the consumer's connection, and admits the consumer
+		s.consumers[first].OnTrial.Store(true)
+		s.m.Admit(s.consumers[first], true)
+	case "exempt":
+		s.consumers[first].OnTrial.Store(false)
+		s.m.Exempt(s.consumers[first])
+		s.m.Wake(s.consumers[first])
 	case "logged":
 		s.m.MarksLogged(a.num("n", s.m.marks.renewals))
 	case "unlogged":
@@ -216,6 +224,9 @@ func (s *scenario) consumer(name string, a args) {
 		kinds := strings.Split(sel, "|")
 		c.Selector = sel
 		c.Match = func(e *Entry) bool { return slices.Contains(kinds, e.Value.(string)) }
+	}
+	if a.has("trials") {
+		c.OnTrial = new(atomic.Bool)
 	}
 	s.consumers[name] = c
 	s.m.Add(c)
@@ -353,6 +364,10 @@ func (s *scenario) effect(out *strings.Builder, f Effect) {
 		fmt.Fprintf(out, "dead %v: %v\n", f.Entry.Place, f.Cause)
 	case Count:
 		fmt.Fprintf(out, "count %v: %d\n", f.Entry.Place, f.Entry.Count)
+	case AskTrial:
+		fmt.Fprintf(out, "%v asks for a trial of %v: %d ms, after %d ms\n", f.Consumer.Value, f.Entry.Place, f.Entry.TrialTime(), f.N)
+	case BeginTrial:
+		fmt.Fprintf(out, "trial of %v\n", f.Entry.Place)
 	case Mark:
 		fmt.Fprintf(out, "marks %d: %v\n", f.N, s.m.Marks(f.N))
 	case Purged:
