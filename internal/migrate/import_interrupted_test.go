@@ -584,7 +584,7 @@ func TestSalvageKeepsTheMissedRunOfACommittedJob(t *testing.T) {
 	staged := text(stagingQueue, "job", wire.Property{Name: propJob, Value: "ID:job-1"}, wire.Property{Name: propCron, Value: yearlyCron},
 		wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()})
 	staged.OriginalDestination = queue("q")
-	to.send(staged)
+	to.sendOn(to.clientWithPrefix(connectionIDPrefix, ""), staged) // as an earlier run has done
 	if !runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "scheduled", 1) || !strings.HasPrefix(to.jobs()[0].id, "ID:job-1-") {
 		t.Fatal("the numbers differ, or the run was not interrupted")
 	}

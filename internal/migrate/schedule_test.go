@@ -419,7 +419,7 @@ func TestRunThatWasDueDuringTheMoveArrives(t *testing.T) {
 			wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()},
 			wire.Property{Name: "duplicate-id", Value: "d"})
 		staged.OriginalDestination = queue("q")
-		to.send(staged)
+		to.sendOn(to.clientWithPrefix(connectionIDPrefix, ""), staged) // as an earlier run has done
 		o := Options{From: from.Broker, To: to.Broker, asActiveMQ: c.asActiveMQ}
 		if c.killed && !runUntilKilled(t, o, "scheduled", 1) {
 			t.Fatal("the run was not interrupted")

@@ -180,7 +180,7 @@ var interruptedScenarios = map[string]func(*interrupted){
 	},
 	"cancellation": func(r *interrupted) {
 		r.c.send(nil, removeAllJobs(), delayed("x", time.Hour))
-		r.runResumed(untouched+" job", step{r.sends(removeAllJobs(), nil), untouched})
+		r.runResumed(untouched+" job", step{r.sends(removeAllJobs(), nil), untouched + " bin"})
 	},
 	"bin": func(r *interrupted) {
 		ctx := r.t.Context()

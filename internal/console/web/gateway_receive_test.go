@@ -404,6 +404,9 @@ func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
 			for _, w := range []*httptest.ResponseRecorder{first, second} {
 				ctx := st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
 				go g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", messagesPath+"/q?type=queue&readTimeout=0&clientId="+client, nil))
+				if synctest.Wait(); w == first && !st.CommitMarks() {
+					t.Fatal("the first delivery has proposed no marks")
+				}
 				synctest.Wait()
 			}
 			if length := first.Header().Get("Content-Length"); length != "1" || first.Body.String() != "1" {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -43,17 +44,27 @@ func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 }
 
 func TestPersistentMessageOfTemporaryQueueBecomesDeadLetter(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, master.Config{}, Options{})
-		p := login(t, address, "c")
-		d, _ := p.consumeTemporary(wire.TypeTempQueue)
-		for _, text := range []string{"non-persistent", "persistent"} {
-			m := p.messageTo(d, text)
-			m.Persistent = text == "persistent"
-			p.mustSucceed(m)
-			p.mustSucceed(ack(wire.AckPoison, p.receive(text)...))
-		}
-		p.consume("ActiveMQ.DLQ", 2, 10)
-		p.receive("persistent")
-	})
+	onlyPersistent := policy.Default()
+	onlyPersistent.DeadLetter.ProcessNonPersistent = policy.KeepNone
+	for name, c := range map[string]struct {
+		settings policy.Policy
+		want     []string
+	}{
+		"default":         {policy.Default(), []string{"non-persistent", "persistent"}},
+		"only persistent": {onlyPersistent, []string{"persistent"}},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			_, address := serve(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: c.settings}}}, Options{})
+			p := login(t, address, "c")
+			d, _ := p.consumeTemporary(wire.TypeTempQueue)
+			for _, text := range []string{"non-persistent", "persistent"} {
+				m := p.messageTo(d, text)
+				m.Persistent = text == "persistent"
+				p.mustSucceed(m)
+				p.mustSucceed(ack(wire.AckPoison, p.receive(text)...))
+			}
+			p.consume("ActiveMQ.DLQ", 2, 10)
+			p.receive(c.want...)
+		})
+	}
 }
