@@ -9,6 +9,10 @@ type Outcome struct {
 	// does not apply to them. They are counted as ledger.Skipped.
 	Skipped bool
 
+	// NoReply says that the client gets no answer when done is called. The broker then does not flush the
+	// log for this request alone. A nil done implies it.
+	NoReply bool
+
 	// Note is stored for the connection's client id, in the log entry that removes the messages. It requires
 	// Settle with Consumed and without a transaction. A closed connection stores no note.
 	Note string

@@ -19,11 +19,17 @@ type storeLog struct {
 var (
 	_ store.SegmentLog = storeLog{}
 	_ store.CopyingLog = storeLog{}
+	_ store.PatientLog = storeLog{}
 )
 
 // Propose submits a batch to the log.
 func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
+}
+
+// ProposeLater implements store.PatientLog.
+func (r storeLog) ProposeLater(batch []byte, done func(result any, err error)) {
+	r.Node.ProposeLater(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
 }
 
 // CopiesBatches implements store.CopyingLog: the replica copies each batch into a log entry.

@@ -23,14 +23,14 @@ type stage struct {
 }
 
 var stages = []stage{
-	{"master", "applier, with completion callbacks", "cluster/replica.(*applier).run", 1},
-	{"master", "raft loop", "cluster/replica.(*loop).run", 1},
-	{"master", "log writer", "cluster/replica.(*writer).run", 1},
+	{"master", "applier, with completion callbacks", "cluster/replica.(*applier).round", 1},
+	{"master", "raft loop", "cluster/replica.(*loop).round", 1},
+	{"master", "log writer", "cluster/replica.(*writer).round", 1},
 	{"master", "generation writer", "storage/store.(*writer).run", 1},
 	{"master", "link writer for one slave", "cluster/replica/link.(*outbound).write", 2}, // both slaves get the same entries
-	{"slave", "applier", "cluster/replica.(*applier).run", 1},
-	{"slave", "raft loop", "cluster/replica.(*loop).run", 1},
-	{"slave", "log writer", "cluster/replica.(*writer).run", 1},
+	{"slave", "applier", "cluster/replica.(*applier).round", 1},
+	{"slave", "raft loop", "cluster/replica.(*loop).round", 1},
+	{"slave", "log writer", "cluster/replica.(*writer).round", 1},
 	{"slave", "generation writer", "storage/store.(*writer).run", 1},
 	{"slave", "link reader", "cluster/replica/link.(*inbound).read", 1},
 }

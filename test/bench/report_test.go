@@ -65,7 +65,7 @@ func TestSerialLimit(t *testing.T) {
 	}
 	// The profile covers only half of the CPU time, which must not change the cost per message.
 	p := &pprof.Profile{SampleType: []*pprof.ValueType{{Type: "cpu"}}, Sample: []*pprof.Sample{
-		sample(2, "broker.callback", "cluster/replica.(*applier).run"), sample(3, "cluster/replica/link.(*outbound).write"), sample(5, "stomp.parse"),
+		sample(2, "broker.callback", "cluster/replica.(*applier).round"), sample(3, "cluster/replica/link.(*outbound).write"), sample(5, "stomp.parse"),
 	}}
 	cost := newClusterCost()
 	for role, used := range map[string]float64{"master": 20, "slave": 10} {

@@ -50,7 +50,8 @@ func (es *subscription) settle(op string, span broker.Span, how broker.Outcome, 
 		es.line.echo(0, err, done)
 		return
 	}
-	q := es.line.newRequest(relaywire.RequestSettle, flags|relaywire.FlagIf(how.Skipped, relaywire.FlagSkipped))
+	flags |= relaywire.FlagIf(how.Skipped, relaywire.FlagSkipped) | relaywire.FlagIf(tx == nil && (how.NoReply || done == nil), relaywire.FlagNoReply)
+	q := es.line.newRequest(relaywire.RequestSettle, flags)
 	q.Sub, q.onSub, q.held, q.Text, q.done = es.number, es, held, how.Cause, done
 	q.Args[0], q.Value, q.owned = int64(how.Result), []byte(how.Note), how.Note != ""
 	q.MakeIDs(len(held))

@@ -21,6 +21,7 @@ type pipeline struct {
 	head     int // index of the next op whose callback is due
 	acted    int // index of the next op whose effect is due or running; never less than head
 	draining bool
+	delayed  *op   // the last op that the log may delay, unless it has an outcome or a client waits behind it
 	err      error // the first refused or unknown outcome, which also fails all later requests [M11]
 
 	producerKey   producerKey   // only the sending goroutine uses it
@@ -34,6 +35,7 @@ type op struct {
 	bytes      int64       // in-flight bytes that are released when the op is applied
 	shardBytes int64       // in-flight bytes that the shards release after handling the message; the pipeline releases them if the op fails
 	room       reservation // released when the op has had its effect
+	noReply    bool        // no client waits for the op
 	ready      bool        // the outcome is known
 	err        error       // the outcome
 	local      func()      // the effect of an unlogged request, or an additional effect of a logged one
@@ -71,8 +73,15 @@ func newAckOp(name string, done func(error)) *op {
 // submit adds a request that needs no log entry.
 func (c *localConn) submit(o *op) {
 	o.c, o.ready = c, true
-	c.pipe.add(o)
+	c.enqueue(o)
 	c.pipe.drain()
+}
+
+// enqueue adds a request that proposes nothing now. If the client waits for it, the log must not delay the earlier ones.
+func (c *localConn) enqueue(o *op) {
+	if c.pipe.add(o, false) {
+		c.master.cfg.Store.Propose(new(store.Batch), func(store.Result, error) {})
+	}
 }
 
 // submitSends is submitTagged for a request that adds messages only in memory; see handoverProgress.fence.
@@ -86,7 +95,9 @@ func (c *localConn) submitSends(o *op, t requestTag) {
 // propose adds a request and proposes its batch.
 func (c *localConn) propose(o *op, b *store.Batch) {
 	o.c = c
-	c.pipe.add(o)
+	if c.pipe.add(o, o.noReply); o.noReply {
+		b.Later()
+	}
 	c.master.propose(b, o.outcome)
 }
 
@@ -109,6 +120,9 @@ func (o *op) outcome(res store.Result, err error) {
 	p := &o.c.pipe
 	p.mu.Lock()
 	o.ready, o.err = true, err
+	if p.delayed == o {
+		p.delayed = nil
+	}
 	p.mu.Unlock()
 	p.drain()
 }
@@ -122,11 +136,18 @@ func (o *op) countUnlogged(sign int64) {
 	}
 }
 
-func (p *pipeline) add(o *op) {
+// add appends o, which the log may delay if delayed is set. It reports whether a client now waits behind a delayed op.
+func (p *pipeline) add(o *op, delayed bool) (waits bool) {
 	o.countUnlogged(1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ops = append(p.ops, o)
+	if delayed {
+		p.delayed = o
+	} else if !o.noReply {
+		waits, p.delayed = p.delayed != nil, nil
+	}
+	return waits
 }
 
 // applyEffects applies the effects of the ready requests, up to the first request that is not

@@ -208,7 +208,7 @@ func (q *relayRequest) commit() {
 
 // settle settles exactly the deliveries that the edge names.
 func (q *relayRequest) settle(s *subscription) {
-	how := broker.Outcome{Result: broker.Result(q.Args[0]), Cause: q.Text, Skipped: q.Has(relaywire.FlagSkipped)}
+	how := broker.Outcome{Result: broker.Result(q.Args[0]), Cause: q.Text, Skipped: q.Has(relaywire.FlagSkipped), NoReply: q.Has(relaywire.FlagNoReply)}
 	if len(q.IDs) == 0 {
 		s.conn.After(q.done)
 		return
@@ -226,6 +226,7 @@ func (q *relayRequest) settle(s *subscription) {
 		return
 	}
 	o := newAckOp("settle", q.done)
+	o.noReply = how.NoReply
 	tx := q.transaction()
 	found := len(q.IDs)
 	if tx != nil {

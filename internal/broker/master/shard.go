@@ -542,6 +542,7 @@ func (s *shard) flushCounts() {
 	}
 	b, counted := s.batch, s.counted
 	s.batch, s.counted = store.Batch{}, nil
+	b.Later()
 	s.master.cfg.Store.Propose(&b, func(store.Result, error) {
 		for _, box := range counted {
 			box.addUnlogged(-1)

@@ -24,7 +24,7 @@ func (c *localConn) submitReturn(o *op) {
 	}
 	sets, ms := append([]ackSet{*o.ack}, o.ack.more...), c.master
 	o.c, o.applied = c, ignoreOutcome
-	c.pipe.add(o)
+	c.enqueue(o)
 	ms.handover.removals.Add(1) // the export must include the non-persistent sends that wait behind o
 	moving, moved := context.WithTimeout(ms.ctx, deadLetterTimeout)
 	var left atomic.Int32

@@ -43,6 +43,7 @@ func (s *subscription) Settle(first, last uint64, how broker.Outcome, tx broker.
 		return
 	}
 	o := newAckOp("settle", done)
+	o.noReply = how.NoReply || done == nil
 	if s.browser == nil && how.Result.Open() { // a browser's deliveries need no later settlement
 		s.notifyShards(first, last, how)
 		s.conn.submit(o)

@@ -65,7 +65,7 @@ const (
 	FlagForwarded                            // Producer.Forwarded
 	FlagBarrier                              // no request of the connection may overtake the request
 	FlagFollows                              // Producer.Follows
-	FlagNoReply                              // Producer.NoReply, or a commit after Tx.NoReply
+	FlagNoReply                              // Producer.NoReply, Outcome.NoReply, or a commit after Tx.NoReply
 	_                                        // set by the edges of release 0.4
 	FlagDefaultMode                          // Producer.DefaultMode
 )

@@ -10,16 +10,16 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// applier is the goroutine that applies committed entries. All work that changes the Machine or
+// applier is the stage that applies committed entries. All work that changes the Machine or
 // completes proposals goes through its queue, in order.
 type applier struct {
 	node  *Node
 	mu    sync.Mutex
 	queue []applyTask
-	wake  chan struct{}
 
-	applied wal.Index // owned by the applier goroutine
-	results []any     // owned by the applier goroutine
+	tasks   []applyTask // owned by the applier
+	applied wal.Index   // owned by the applier
+	results []any       // owned by the applier
 }
 
 // An applyTask has exactly one of msg, end and call set. members accompanies msg.
@@ -33,38 +33,38 @@ type applyTask struct {
 func (a *applier) init(n *Node, applied wal.Index) {
 	a.node = n
 	a.applied = applied
-	a.wake = make(chan struct{}, 1)
 }
 
+// push queues a task and wakes the applier.
 func (a *applier) push(t applyTask) {
-	a.mu.Lock()
-	a.queue = append(a.queue, t)
-	a.mu.Unlock()
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	a.add(t)
+	a.node.stages.applier.wake()
 }
 
-func (a *applier) run(ctx context.Context) {
-	var tasks []applyTask
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.wake:
+// add queues a task. The caller must request a round of the applier.
+func (a *applier) add(t applyTask) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.queue = append(a.queue, t)
+}
+
+// round runs the queued tasks; see stage.
+func (a *applier) round() (first, second *stage) {
+	n := a.node
+	a.mu.Lock()
+	a.tasks, a.queue = a.queue, a.tasks[:0]
+	a.mu.Unlock()
+	defer clear(a.tasks)
+	for i := range a.tasks {
+		if n.stopping.Err() != nil {
+			break
 		}
-		a.mu.Lock()
-		tasks, a.queue = a.queue, tasks[:0]
-		a.mu.Unlock()
-		for i := range tasks {
-			a.do(&tasks[i])
-			if ctx.Err() != nil {
-				return
-			}
+		if i > 0 {
+			n.inbox.poke() // raft passes on more entries only when it has the responses
 		}
-		clear(tasks)
+		a.do(&a.tasks[i])
 	}
+	return &n.stages.loop, nil
 }
 
 func (a *applier) do(t *applyTask) {
@@ -115,7 +115,7 @@ func (a *applier) apply(e *pb.Entry, members []byte) error {
 	return nil
 }
 
-// await runs f on the applier goroutine, after all earlier tasks, and returns f's error.
+// await makes the applier run f, after all earlier tasks, and returns f's error.
 func (a *applier) await(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	a.push(applyTask{call: func() { done <- f() }})

@@ -119,7 +119,7 @@ func (n *Node) handleBootstrap(peer ID, table []byte) {
 var errJoining = fmt.Errorf("%w: a master is adding this node", ErrFounded)
 
 // bootstrap starts to bootstrap this node. The node takes no part in raft until the bootstrap is
-// durable. done is called on the loop goroutine.
+// durable. done is called in the loop.
 func (l *loop) bootstrap(table []byte, done func(error)) {
 	t, err := seat.Decode(table)
 	switch self := l.n.self.get(); {
@@ -146,7 +146,7 @@ func (l *loop) bootstrap(table []byte, done func(error)) {
 	}
 }
 
-// writeBootstrap makes the bootstrap durable. It runs on the writer goroutine. It writes the
+// writeBootstrap makes the bootstrap durable. It runs in the writer. It writes the
 // bootstrap record, marked as pending, then the node's identity, and then the log. Writing the
 // identity commits the bootstrap. resumeBootstrap continues after a crash.
 func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {

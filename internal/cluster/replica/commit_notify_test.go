@@ -30,6 +30,7 @@ func TestHeldWrite(t *testing.T) {
 	}
 
 	n := &Node{}
+	n.initStages()
 	n.writer.init(n)
 	w.holdWrite(state(2, 7, 8))
 	w.flush(n)

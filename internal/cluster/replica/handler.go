@@ -163,7 +163,8 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 			n.log.Warn("Dropped an invalid raft message", "peer", idText(peer), "error", err)
 			return
 		}
-		n.inbox.step(m)
+		n.inbox.add(m)
+		n.stages.loop.lend()
 	case kindProbe:
 		n.inbox.call(func(l *loop) { l.handleProbe(peer, payload) })
 	case kindProbeAnswer:
@@ -248,7 +249,7 @@ func descends(p link.Hello, seen uint64) bool {
 	return seen == 0 || p.Incarnation == seen || slices.Contains(p.Before[:], seen) || oldest != 0 && seen < oldest
 }
 
-// note records a peer's incarnation. The writer goroutine saves the file.
+// note records a peer's incarnation. The writer saves the file.
 func (m *incarnations) note(p link.Hello) {
 	m.n.self.mu.Lock()
 	higher := p.Incarnation > m.n.self.seen[p.ID]

@@ -6,22 +6,20 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// inbox is the loop's input queue. It holds raft messages from peers and local goroutines, and
+// inbox is the loop's input queue. It holds raft messages from peers and the other stages, and
 // functions to run on the loop. Adding to it never blocks.
 type inbox struct {
 	mu    sync.Mutex
 	msgs  []*pb.Message
 	calls []func(*loop)
-	wake  chan struct{}
+	loop  *stage
 }
 
-func (b *inbox) init() { b.wake = make(chan struct{}, 1) }
-
-func (b *inbox) step(ms ...*pb.Message) {
+// add queues messages. The caller must request a turn of the loop.
+func (b *inbox) add(ms ...*pb.Message) {
 	b.mu.Lock()
 	b.msgs = append(b.msgs, ms...)
 	b.mu.Unlock()
-	b.poke()
 }
 
 func (b *inbox) call(f func(*loop)) {
@@ -32,12 +30,7 @@ func (b *inbox) call(f func(*loop)) {
 }
 
 // poke wakes the loop for another turn.
-func (b *inbox) poke() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
+func (b *inbox) poke() { b.loop.wake() }
 
 // take returns the queued messages and calls. The inbox reuses the given slices as its new buffers.
 func (b *inbox) take(msgs []*pb.Message, calls []func(*loop)) ([]*pb.Message, []func(*loop)) {

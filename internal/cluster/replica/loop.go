@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -23,8 +24,7 @@ const (
 	maxPause          = electionTick * tickInterval // the other nodes consider this node silent after this time [S19]
 )
 
-// loop is the state of the goroutine that drives raft. No other goroutine accesses it while the
-// node runs.
+// loop is the stage that drives raft. Only its turns access its state while the node runs.
 type loop struct {
 	n  *Node
 	id ID
@@ -86,10 +86,13 @@ type loop struct {
 	record        []byte            // the bootstrap record; nil if this node joined later
 
 	ticks     int
-	lastTurn  time.Duration // link.Now() when the last turn began
-	reportDue bool          // send a status report at the end of this turn
+	lastTurn  time.Duration               // link.Now() when the last turn began
+	reportDue bool                        // send a status report at the end of this turn
+	left      struct{ write, apply bool } // this turn has left work for the other stages
 	msgs      []*pb.Message
 	calls     []func(*loop)
+
+	tickDue, notifyDue atomic.Bool // set by run
 }
 
 func newLoop(n *Node, s startState) (*loop, error) {
@@ -150,23 +153,40 @@ func (l *loop) join(applied wal.Index) error {
 	return nil
 }
 
+// run requests the turns that depend on time, and ends the loop when ctx is done.
 func (l *loop) run(ctx context.Context) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
+			l.n.stages.loop.end()
 			l.endLeadership()
 			l.publish()
 			return
-		case <-l.n.inbox.wake:
-			l.turn(false)
 		case <-tick.C:
-			l.turn(true)
+			l.tickDue.Store(true)
 		case <-l.notifier.timer.C:
-			l.notifier.flush(l.n)
+			l.notifyDue.Store(true)
 		}
+		l.n.stages.loop.lend()
 	}
+}
+
+// round runs one turn; see stage. A confirmation waits for the writer, so that comes first.
+func (l *loop) round() (first, second *stage) {
+	if l.notifyDue.Swap(false) {
+		l.notifier.flush(l.n)
+	}
+	l.turn(l.tickDue.Swap(false))
+	if l.left.write {
+		first = &l.n.stages.writer
+	}
+	if l.left.apply {
+		second = &l.n.stages.applier
+	}
+	l.left.write, l.left.apply = false, false
+	return first, second
 }
 
 // turn runs one iteration of the loop. An error reading the log makes the node fail. Any other
@@ -340,21 +360,16 @@ func (l *loop) ready() {
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
 			l.observe()
 		}
-		write := false
 		for _, m := range rd.Messages {
-			if write = l.dispatch(m) || write; l.rn == nil {
+			if l.dispatch(m); l.rn == nil {
 				break
 			}
-		}
-		// The goroutine that is woken last runs first, and a confirmation waits for the writer.
-		if write {
-			l.n.writer.signal()
 		}
 	}
 }
 
-// dispatch passes a message to its recipient. It returns true if the writer must be woken.
-func (l *loop) dispatch(m *pb.Message) (write bool) {
+// dispatch passes a message to its recipient.
+func (l *loop) dispatch(m *pb.Message) {
 	switch {
 	case m.GetTo() == raft.LocalAppendThread:
 		l.installing = l.installing || m.GetSnapshot() != nil
@@ -363,13 +378,15 @@ func (l *loop) dispatch(m *pb.Message) (write bool) {
 				l.race.appended(es[len(es)-1].GetIndex(), l.lastTurn)
 			}
 		}
-		if write = !l.notifier.holdWrite(m); write {
+		if !l.notifier.holdWrite(m) {
 			l.n.writer.add(writeTask{msg: m})
+			l.left.write = true
 		}
 	case m.GetTo() == raft.LocalApplyThread:
 		// Apply configuration changes before raft gets the response for these entries. Raft must
 		// already use the new configuration when it learns that they are applied [S7].
-		l.n.applier.push(applyTask{msg: m, members: l.configure(m.GetEntries())})
+		l.n.applier.add(applyTask{msg: m, members: l.configure(m.GetEntries())})
+		l.left.apply = true
 	case m.GetType() == pb.MsgSnap:
 		l.sendSnapshot(m)
 	default:
@@ -383,7 +400,6 @@ func (l *loop) dispatch(m *pb.Message) (write bool) {
 			l.n.send(m)
 		}
 	}
-	return write
 }
 
 // observe tracks raft's role and term. It runs before the messages of the same Ready are sent, so
@@ -492,6 +508,9 @@ func (l *loop) propose() {
 		}
 		if unflushed >= maxUnflushed || !l.n.props.due(r, least) || !l.checkPause(link.Now()) { // the clock costs a system call
 			return
+		}
+		if l.left.write { // the disk can start while the next entry is built
+			l.n.stages.writer.wake()
 		}
 		data := l.n.props.gather(r, least)
 		if data == nil {

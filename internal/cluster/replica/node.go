@@ -41,6 +41,7 @@ type Node struct {
 	self         self
 	mark         watermarkFile
 	history      committedHistory
+	stages       stages
 	inbox        inbox
 	props        proposals
 	lease        lease
@@ -118,7 +119,7 @@ func Open(cfg Config) (*Node, error) {
 	n.mu.bootstrapAcks = make(map[ID]chan struct{})
 	n.mu.refusals.init()
 	n.mu.incoming.staged = true // an earlier run may have left files
-	n.inbox.init()
+	n.initStages()
 	n.mark.init(n)
 	n.props.init(n)
 	n.disk.Store(&Disk{Room: spaceUnknown})
@@ -183,22 +184,25 @@ func (n *Node) path(elem ...string) string {
 func (n *Node) Run(ctx context.Context) error {
 	defer close(n.stopped)
 	defer context.AfterFunc(ctx, n.stop)()
+	n.stages.loop.round, n.stages.writer.round, n.stages.applier.round = n.loop.round, n.writer.round, n.applier.round
+	n.stages.start()
 	writer := make(chan struct{})
 	go func() {
 		defer close(writer)
 		var marks sync.WaitGroup
 		marks.Go(func() { n.mark.run(n.stopping) })
-		n.writer.run(n.stopping)
+		<-n.stopping.Done()
+		n.stages.writer.end()
 		marks.Wait()
 		n.saveHistory()
 		n.mark.stop()
 	}()
 	var wg sync.WaitGroup
-	wg.Go(func() { n.applier.run(n.stopping) })
 	wg.Go(func() { n.loop.run(n.stopping) })
 	wg.Go(func() { n.watch(n.stopping) })
 	err := n.mesh.Run(n.stopping)
 	n.stop()
+	n.stages.applier.end()
 	wg.Wait()
 	n.snapshotTasks.Wait()
 	n.props.finish()
@@ -221,7 +225,7 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// closeAfterWriter waits for the writer goroutine and closes the log. If the disk hangs, it
+// closeAfterWriter waits for the writer and closes the log. If the disk hangs, it
 // waits only briefly, because the writer may be blocked and the process must be able to
 // exit. Nothing depends on the writes of a failed node.
 func (n *Node) closeAfterWriter(writer <-chan struct{}) {

@@ -20,6 +20,7 @@ const (
 type proposal struct {
 	batch []byte
 	done  func(any, error)
+	later bool // see ProposeLater
 }
 
 // An inflightEntry holds the proposals of an entry that is in the log but not yet applied.
@@ -36,20 +37,22 @@ type leaderTerm struct {
 	nonce uint64
 
 	// guarded by proposals.mu
-	waiting  []proposal      // not yet in the log
-	queued   int             // total size of the batches in waiting
-	refused  []proposal      // taken from waiting, but dropped by raft
-	inflight []inflightEntry // in the log but not applied, one element per entry
-	first    uint64          // sequence number of the first batch of inflight[0]
-	next     uint64          // sequence number of the next batch
-	bytes    int64           // total data size of the entries in flight
+	waiting   []proposal      // not yet in the log
+	queued    int             // total size of the batches in waiting
+	wanted    bool            // the waiting proposals need an entry as soon as possible
+	idleSince time.Duration   // link.Now() when the first of them arrived, or the last entry was applied
+	refused   []proposal      // taken from waiting, but dropped by raft
+	inflight  []inflightEntry // in the log but not applied, one element per entry
+	first     uint64          // sequence number of the first batch of inflight[0]
+	next      uint64          // sequence number of the next batch
+	bytes     int64           // total data size of the entries in flight
 
 	// owned by the loop
 	paused bool // a leadership transfer is in progress: append nothing
 	broken bool // raft dropped a proposal: append nothing more in this term
 }
 
-// proposals tracks the proposals of all leader terms. The applier goroutine calls their done
+// proposals tracks the proposals of all leader terms. The applier calls their done
 // functions. The exception is a proposal that is refused while no earlier proposal is open: the
 // proposing goroutine calls its done function directly.
 type proposals struct {
@@ -59,6 +62,9 @@ type proposals struct {
 	last    *leaderTerm            // an ended term that still has open proposals
 	nonces  map[uint64]*leaderTerm // terms with open proposals, by nonce
 	buf     []byte                 // the entry being built; owned by the loop
+
+	timer    *time.Timer // calls checkLater
+	watching bool        // timer is running
 }
 
 func (p *proposals) init(n *Node) {
@@ -67,7 +73,7 @@ func (p *proposals) init(n *Node) {
 }
 
 // Propose appends batch to the log, in one entry with other waiting batches. It never blocks. done
-// is called exactly once: either with the result of Machine.Apply, on the applier goroutine and in
+// is called exactly once: either with the result of Machine.Apply, by the applier and in
 // proposal order, or with ErrRefused or ErrUnknown. The node owns batch until then. After one
 // proposal is refused, all later proposals of the same term are refused too.
 func (n *Node) Propose(batch []byte, done func(result any, err error)) {
@@ -81,12 +87,14 @@ func (n *Node) Propose(batch []byte, done func(result any, err error)) {
 // term check, a caller's later proposals would enter the log although its earlier proposals were
 // refused [M11].
 func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err error)) {
-	if len(batch) > maxBatch {
-		done(nil, ErrTooLarge)
-		return
-	}
-	if !n.props.add(term, proposal{batch, done}) {
-		done(nil, ErrRefused)
+	n.propose(term, proposal{batch: batch, done: done})
+}
+
+func (n *Node) propose(term uint64, q proposal) {
+	if len(q.batch) > maxBatch {
+		q.done(nil, ErrTooLarge)
+	} else if !n.props.add(term, q) {
+		q.done(nil, ErrRefused)
 	}
 }
 
@@ -102,9 +110,7 @@ func (p *proposals) add(term uint64, q proposal) bool {
 		return false
 	}
 	r.waiting, r.queued = append(r.waiting, q), r.queued+len(q.batch)
-	if len(r.waiting) == 1 || r.queued >= maxBatch { // otherwise q waits for the same event as the first proposal
-		p.node.inbox.poke()
-	}
+	p.noteAddedLocked(r, &q)
 	return true
 }
 
@@ -151,7 +157,7 @@ func (p *proposals) due(r *leaderTerm, least int) bool {
 }
 
 func (p *proposals) dueLocked(r *leaderTerm, least int) bool {
-	return p.current == r && len(r.waiting) > 0 && r.queued >= least && r.bytes < p.node.cfg.Limits.InFlightBytes
+	return p.current == r && r.wanted && r.queued >= least && r.bytes < p.node.cfg.Limits.InFlightBytes
 }
 
 // gather builds the data of the next entry from the waiting proposals. It returns nil if there are
@@ -174,6 +180,7 @@ func (p *proposals) gather(r *leaderTerm, least int) []byte {
 	taken := r.waiting[:n:n]
 	r.waiting = r.waiting[n:]
 	if len(r.waiting) == 0 {
+		r.wanted = false
 		r.waiting = make([]proposal, 0, n) // the next entry probably has as many
 	}
 	if len(r.inflight) == 0 {
@@ -221,7 +228,8 @@ func (p *proposals) applied(nonce, first uint64, size int) []proposal {
 	r.inflight = r.inflight[1:]
 	r.first += uint64(len(f.proposals))
 	r.bytes -= int64(size)
-	p.node.commits.Add(link.Now() - f.since)
+	r.idleSince = link.Now()
+	p.node.commits.Add(r.idleSince - f.since)
 	return f.proposals
 }
 
@@ -233,7 +241,7 @@ func (p *proposals) inFlight(r *leaderTerm) int64 {
 }
 
 // conclude fails the remaining proposals of r: first those in the log with ErrUnknown, then the
-// rest with ErrRefused. It runs on the applier goroutine.
+// rest with ErrRefused. The applier calls it.
 func (p *proposals) conclude(r *leaderTerm) {
 	p.mu.Lock()
 	inflight, refused := r.inflight, r.refused

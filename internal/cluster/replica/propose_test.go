@@ -15,7 +15,7 @@ func TestTermsDoNotMix(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
 	n.applier.init(n, 0)
-	n.inbox.init()
+	n.initStages()
 	n.props.init(n)
 	var got []string
 	put := func(term uint64, name string) {
@@ -46,16 +46,16 @@ func TestTermsDoNotMix(t *testing.T) {
 func TestGatherWaitsForFullEntry(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
-	n.inbox.init()
+	n.initStages()
 	n.props.init(n)
 	r := n.props.begin(1)
 	for i := range 3 {
 		if data := n.props.gather(r, maxBatch); data != nil {
 			t.Fatalf("%d proposals made an entry of %d bytes", i, len(data))
 		}
-		n.inbox.init()
+		before := n.stages.loop.due.Load()
 		n.Propose(make([]byte, maxBatch*2/5), func(any, error) {})
-		if woken := len(n.inbox.wake) > 0; woken != (i != 1) {
+		if woken := n.stages.loop.due.Load() > before; woken != (i != 1) {
 			t.Errorf("proposal %d woke the loop: %v; only the first and the one that fills the entry must", i, woken)
 		}
 	}
@@ -138,7 +138,7 @@ func TestRefusalWaitsItsTurn(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
 	n.applier.init(n, 0)
-	n.inbox.init()
+	n.initStages()
 	n.props.init(n)
 	var got []string
 	put := func(name string) {

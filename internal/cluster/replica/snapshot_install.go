@@ -32,7 +32,7 @@ func (l *loop) offer() {
 	}
 }
 
-// install switches the state and the log to a received snapshot. It runs on the writer goroutine
+// install switches the state and the log to a received snapshot. It runs in the writer
 // and so delays this node's votes. For that reason receiveSnapshot does the slow work beforehand.
 //
 // install writes the marker file, waits until earlier committed entries are applied, switches the

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -14,17 +13,18 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// writer is the goroutine that writes the log. It appends all queued entries, flushes once, and
+// writer is the stage that writes the log. It appends all queued entries, flushes once, and
 // then delivers the responses that depend on the flush. This is the group commit across turns of
 // the loop.
 type writer struct {
 	node  *Node
 	mu    sync.Mutex
 	queue []writeTask
-	wake  chan struct{}
 
-	dirty bool        // owned by the writer: data that responses depend on is not flushed yet
-	buf   []wal.Entry // owned by the writer
+	tasks  []writeTask // owned by the writer
+	failed bool        // owned by the writer: a write has failed, so no other may follow
+	dirty  bool        // owned by the writer: data that responses depend on is not flushed yet
+	buf    []wal.Entry // owned by the writer
 
 	recent   recentTimes  // of the writes, including their flush
 	since    atomic.Int64 // link.Now() when the current write started; 0 if idle
@@ -38,18 +38,15 @@ type writeTask struct {
 	call func() error
 }
 
-func (w *writer) init(n *Node) {
-	w.node = n
-	w.wake = make(chan struct{}, 1)
-}
+func (w *writer) init(n *Node) { w.node = n }
 
 // push queues a task and wakes the writer.
 func (w *writer) push(t writeTask) {
 	w.add(t)
-	w.signal()
+	w.node.stages.writer.wake()
 }
 
-// add queues a task. The caller must call signal.
+// add queues a task. The caller must request a round of the writer.
 func (w *writer) add(t writeTask) {
 	if len(t.msg.GetEntries()) > 0 {
 		w.unsynced.Add(1)
@@ -62,36 +59,24 @@ func (w *writer) add(t writeTask) {
 	w.mu.Unlock()
 }
 
-func (w *writer) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
+// round runs the queued tasks; see stage.
+func (w *writer) round() (first, second *stage) {
+	n := w.node
+	w.mu.Lock()
+	w.tasks, w.queue = w.queue, w.tasks[:0]
+	w.mu.Unlock()
+	defer clear(w.tasks)
+	if w.failed || len(w.tasks) == 0 {
+		return nil, nil
 	}
-}
-
-func (w *writer) run(ctx context.Context) {
-	var tasks []writeTask
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.wake:
-		}
-		w.mu.Lock()
-		tasks, w.queue = w.queue, tasks[:0]
-		w.mu.Unlock()
-		if err := w.write(tasks); err != nil {
-			if ctx.Err() != nil {
-				return
-			}
-			if isNotExist(err) { // a file has vanished during a write, which the next Open repairs
-				err = fmt.Errorf("%w: %w", wal.ErrCorrupt, err)
-			}
-			w.node.fail(fmt.Errorf("write the log: %w", err))
-			return
-		}
-		clear(tasks)
+	err := w.write(w.tasks)
+	if isNotExist(err) { // a file has vanished during a write, which the next Open repairs
+		err = fmt.Errorf("%w: %w", wal.ErrCorrupt, err)
 	}
+	if w.failed = err != nil; w.failed && n.stopping.Err() == nil {
+		n.fail(fmt.Errorf("write the log: %w", err))
+	}
+	return &n.stages.loop, nil
 }
 
 // write runs the tasks. Consecutive appends share one flush. Calls and snapshots run individually
@@ -99,6 +84,9 @@ func (w *writer) run(ctx context.Context) {
 func (w *writer) write(tasks []writeTask) error {
 	defer w.since.Store(0)
 	for from := 0; from < len(tasks); {
+		if from > 0 {
+			w.node.inbox.poke() // the responses so far must not wait for the disk again
+		}
 		w.since.Store(int64(max(link.Now(), 1)))
 		to := from
 		for to < len(tasks) && tasks[to].msg != nil && tasks[to].msg.GetSnapshot() == nil {
@@ -230,18 +218,16 @@ func (w *writer) runSingle(t writeTask) error {
 	return nil
 }
 
-// deliver sends responses that were waiting for a flush.
+// deliver sends responses that were waiting for a stage. The caller must request a turn of the loop.
 func (n *Node) deliver(ms []*pb.Message) {
 	self := n.self.id()
-	local := ms[:0:0]
 	for _, m := range ms {
 		if m.GetTo() == uint64(self) {
-			local = append(local, m)
+			n.inbox.add(m)
 		} else {
 			n.send(m)
 		}
 	}
-	n.inbox.step(local...)
 }
 
 // send queues a message for its recipient. If an append cannot be queued, send reports the peer to

@@ -11,6 +11,7 @@ import (
 func TestUnflushedVote(t *testing.T) {
 	n := &Node{}
 	n.mu.changed = make(chan struct{})
+	n.initStages()
 	n.writer.init(n)
 	answer := func(kind pb.MessageType, refused bool) *pb.Message {
 		return &pb.Message{Responses: []*pb.Message{{Type: kind.Enum(), Reject: &refused}}}

@@ -120,6 +120,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 		k.sub.Settle(set.first, set.last-1, outcome, nil, nil)
 		set.first, outcome = set.last, broker.Outcome{Result: broker.Kept}
 	}
+	outcome.NoReply = !r.response
 	k.sub.Settle(set.first, set.last, outcome, tx, k.c.callback(r))
 	k.noteBatch(a)
 	k.awaitPull()

@@ -53,7 +53,8 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 	}
 	sub.settle(d, cumulative, t)
 	s.mu.Unlock()
-	done := s.ackDoneFunc(s.receiptFor(f, expedited))
+	receipt := s.receiptFor(f, expedited)
+	done := s.ackDoneFunc(receipt)
 	sub.calls.Lock()
 	defer sub.calls.Unlock()
 	for _, id := range earlier {
@@ -62,8 +63,8 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 	switch {
 	case f.Command == frame.Nack:
 		d.Sub.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Rejected}, t.brokerTx(), done)
-	case cumulative:
-		d.Sub.Settle(first, d.ID, broker.Outcome{}, t.brokerTx(), done)
+	case cumulative || t == nil:
+		d.Sub.Settle(first, d.ID, broker.Outcome{NoReply: receipt == nil}, t.brokerTx(), done)
 	default:
 		d.Sub.Ack(d, false, t.brokerTx(), done)
 	}

@@ -110,7 +110,7 @@ func (w *writer) Sent() {
 		}
 		if i+1 == len(w.sent) || w.sent[i+1].sub != it.sub || w.sent[i+1].delivery.End {
 			it.sub.calls.Lock()
-			it.delivery.Sub.Ack(it.delivery, true, nil, w.s.ackDone)
+			it.delivery.Sub.Settle(0, it.delivery.ID, broker.Outcome{NoReply: true}, nil, w.s.ackDone)
 			it.sub.calls.Unlock()
 		}
 	}

@@ -35,8 +35,13 @@ type Batch struct {
 	prepare     *preparation // if nil, the operations take effect immediately
 	commit      *Batch       // a CommitBranch that follows other operations
 	version     byte         // lowest batch version that supports all of the operations
+	later       bool         // see Later
 	err         error
 }
+
+// Later says that nobody waits for the outcome of the batch, so that it need not cause a flush of its own.
+// It takes effect in order all the same, with the next other batch or within milliseconds.
+func (b *Batch) Later() { b.later = true }
 
 // Grow reserves capacity for about n more bytes, so that a large batch is not copied as it grows.
 func (b *Batch) Grow(n int) {

@@ -57,12 +57,17 @@ func (s *Store) propose(l Log, b *Batch, done func(Result, error)) {
 		b.buf = make([]byte, batchHeadSize)
 	}
 	pooled := b.takePooled(l)
-	l.Propose(frame(b.buf, b.version, len(b.ends)), func(r any, err error) {
+	applied := func(r any, err error) {
 		if pooled != nil && err == nil {
 			recycle(pooled)
 		}
 		finish(r, err, done)
-	})
+	}
+	if patient, ok := l.(PatientLog); ok && b.later {
+		patient.ProposeLater(frame(b.buf, b.version, len(b.ends)), applied)
+	} else {
+		l.Propose(frame(b.buf, b.version, len(b.ends)), applied)
+	}
 }
 
 func (s *Store) check(b *Batch) error {

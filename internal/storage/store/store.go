@@ -24,6 +24,12 @@ type Log interface {
 	Entry(i wal.Index) ([]byte, error)
 }
 
+// A PatientLog is a Log that can delay a batch; see Batch.Later.
+type PatientLog interface {
+	Log
+	ProposeLater(batch []byte, done func(result any, err error))
+}
+
 // A Store is the durable state machine. Apply and Settle must be called from a single goroutine.
 // All other methods are safe for concurrent use.
 type Store struct {
