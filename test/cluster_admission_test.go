@@ -46,7 +46,7 @@ func TestNewDiskWaitsForApproval(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 		waitVoter(ctx, t, c, lost)
-		if depths, err := c.Depths(ctx); err != nil || depths["payroll"] != 1 {
+		if depths, err := c.Depths(ctx); err != nil || depths["queue://payroll"] != 1 {
 			t.Errorf("%v, %v", depths, err)
 		}
 	})

@@ -67,6 +67,15 @@ func TestThreeHistories(t *testing.T) {
 			t.Fatal(err)
 		}
 		start(i)
+		var key []string
+		eventually(ctx, t, "the emptied node asks for an approval", func() error {
+			output, _ = quorate(ctx, "status", "--data", data(i))
+			if key = regexp.MustCompile(`run on a member: quorate cluster approve (\w+)`).FindStringSubmatch(output); key == nil {
+				return errors.New(output)
+			}
+			return nil
+		})
+		do("approved the key", "cluster", "approve", key[1], "--data", data(1))
 	}
 	do("20 messages received", "consumer", "--broker-url", "failover:("+strings.Join(stomps, ",")+")", "--destination", "/queue/a", "--count", "20")
 	eventually(ctx, t, "the cluster has three members", func() error {
