@@ -16,6 +16,7 @@ func TestCloneIsRefused(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		original := others(c, l)[0]
 		p := link.Hello{ID: original.node.Status().ID, Cluster: l.node.self.get().Cluster, Replicas: 3, Incarnation: 2, Address: "elsewhere:1"}
+		p.Proof.Key = original.node.Key().Public()
 		if err := (*handler)(l.node).Admit(p); err == nil {
 			t.Error("a second running node with the same ID was admitted")
 		}
@@ -57,6 +58,7 @@ func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 		original.start()
 		c.eventually("the original is back", func() bool { return l.node.up()[id] })
 		hello := original.node.hello()
+		hello.Proof.Key = original.node.Key().Public()
 		original.close()
 		c.eventually("the link is down", func() bool { return !l.node.up()[id] })
 		if err := (*handler)(l.node).Admit(hello); err != nil {
