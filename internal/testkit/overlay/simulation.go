@@ -45,6 +45,10 @@ var Simulation = []Patch{
 	{"go:runtime/rand.go", "func cheaprand() uint32 {\n", "func cheaprand() uint32 { return uint32(simNext() >> 32) }\n\n//go:nosplit\nfunc simRealCheaprand() uint32 {\n"},
 	{"go:runtime/rand.go", "func bootstrapRand() uint64 {\n", "func bootstrapRand() uint64 { return simNext() }\n\nfunc simRealBootstrapRand() uint64 {\n"},
 
+	// Key generation and TLS ignore crypto/rand.Reader, so the kernel's generator is replaced.
+	{"go:crypto/internal/sysrand/simulation.go", "", "package sysrand\n\nimport _ \"unsafe\"\n\n//go:linkname simRand runtime.rand\nfunc simRand() uint64\n"},
+	prepend("go:crypto/internal/sysrand/rand.go", "func Read(b []byte) {", "for i := range b { b[i] = byte(simRand()) }; return"),
+
 	{
 		"go:runtime/runtime2.go", "	waitReasonSleep:                 true,\n",
 		"	waitReasonSleep:                 true,\n	waitReasonSyncMutexLock:         true,\n	waitReasonSyncRWMutexRLock:      true,\n" +

@@ -4,8 +4,6 @@
 package main
 
 import (
-	"crypto/rand"
-	randv2 "math/rand/v2"
 	"os"
 	"time"
 
@@ -20,9 +18,6 @@ func main() {
 	}
 	time.Local = time.UTC
 	run(story.Seed, func() {
-		var key [32]byte
-		key[0] = byte(story.Seed)
-		rand.Reader = randv2.NewChaCha8(key)
 		link.SetClock(func() time.Duration { return time.Duration(time.Now().UnixNano()) })
 		world.Run(control, story)
 		story.Close()
