@@ -225,7 +225,8 @@ func (f *flow) scheduled() {
 	f.consumer(q)
 }
 
-// canceled schedules each message for another day, and cancels it. No job may remain.
+// canceled schedules each message for another day, and cancels it. No job may remain. The jobs go to the
+// bin, from which an operator deletes them at the end.
 func (f *flow) canceled() {
 	const day = 24 * time.Hour
 	c := f.client("p")
@@ -239,13 +240,60 @@ func (f *flow) canceled() {
 		}
 	}
 	spawn(f.producing, c.name, func() {
+		var jobs uint64
 		for delay := day; !closed(f.finishing) && delay < maxMessages*day; delay += day {
+			jobs++
 			due := time.Now().Add(delay)
 			send("destination", "/queue/"+f.name, "persistent", "true", "duplicate-id", c.newID(), "AMQ_SCHEDULED_DELAY", fmt.Sprint(delay.Milliseconds()))
 			send("destination", "/topic/ActiveMQ.Scheduler.Management", "AMQ_SCHEDULER_ACTION", "REMOVEALL",
 				"ACTION_START_TIME", fmt.Sprint(due.Add(-day/2).UnixMilli()), "ACTION_END_TIME", fmt.Sprint(due.Add(day/2).UnixMilli()))
 		}
 		c.disconnect()
+		<-f.finishing
+		f.await(func() error { return f.checkBinnedJobs(jobs) })
+		f.whileDraining(func() {
+			f.eachInBin(func(entry api.Discard) {
+				if entry.Destination == binnedJobs {
+					f.request("DELETE", "/bin/"+entry.ID, nil)
+				}
+			})
+		})
+	})
+}
+
+// binnedJobs is the destination of the bin's entries for scheduled messages.
+const binnedJobs = "queue://scheduled,removed"
+
+// checkBinnedJobs returns an error unless the bin holds the given number of jobs.
+func (f *flow) checkBinnedJobs(want uint64) error {
+	var got uint64
+	f.eachInBin(func(entry api.Discard) {
+		if entry.Destination == binnedJobs {
+			got += entry.Messages
+		}
+	})
+	if got != want {
+		return fmt.Errorf("%d jobs were canceled, but the bin has %d", want, got)
+	}
+	return nil
+}
+
+// eachInBin visits the entries of the bin, or none if the master does not answer.
+func (f *flow) eachInBin(visit func(api.Discard)) {
+	var bin api.List[api.Discard]
+	if f.Cluster.Ask("GET", "/bin", nil, &bin) == nil {
+		for _, entry := range bin.Items {
+			visit(entry)
+		}
+	}
+}
+
+// whileDraining starts an operator who repeats step from the end of the faults until the brokers are empty.
+func (f *flow) whileDraining(step func()) {
+	spawn(f.consuming, f.clientName("o"), func() {
+		for <-f.finishing; !closed(f.drained); time.Sleep(time.Second) {
+			step()
+		}
 	})
 }
 
@@ -345,12 +393,11 @@ func (f *flow) purged() {
 	c := f.consumer(q)
 	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
 	restore := func() {
-		var bin api.List[api.Discard]
-		if f.Cluster.Ask("GET", "/bin", nil, &bin) == nil {
-			for _, entry := range bin.Items {
+		f.eachInBin(func(entry api.Discard) {
+			if entry.Destination != binnedJobs { // these belong to the flow canceled
 				f.command("/bin/"+entry.ID+"/restore", nil)
 			}
-		}
+		})
 	}
 	begin := time.Now().Add(f.upTo(2 * time.Second)) // a node may be down at the first use of the bin
 	f.operator(func() {
@@ -366,11 +413,7 @@ func (f *flow) purged() {
 			restore()
 		}
 	})
-	spawn(f.consuming, f.clientName("o"), func() {
-		for <-f.finishing; !closed(f.drained); time.Sleep(time.Second) {
-			restore()
-		}
-	})
+	f.whileDraining(restore)
 }
 
 // bridged sends messages across the bridge in both directions.
