@@ -286,9 +286,15 @@ func TestRestartWarnsIfTheNodeCannotCheckDrops(t *testing.T) {
 	}
 }
 
+// connector gives a node a client port, without which it does not become ready.
+const connector = `<transportConnectors><transportConnector name="stomp" uri="stomp://127.0.0.1:0"/></transportConnectors>`
+
+// servingBroker is the smallest configuration of a node that becomes ready.
+const servingBroker = "<broker>" + connector + "</broker>"
+
 func TestRestartKeepsTheStore(t *testing.T) {
 	data, dir, file := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
-	if err := os.WriteFile(file, []byte("<broker/>"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(servingBroker), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--console", "off", "--store", dir)

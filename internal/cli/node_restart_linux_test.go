@@ -33,6 +33,20 @@ func TestRestartKeepsTheUser(t *testing.T) {
 	}
 }
 
+func TestStartDoesNotWaitWithoutAConnector(t *testing.T) {
+	data := t.TempDir()
+	t.Setenv("INVOCATION_ID", "") // in a systemd service, the status would be 0
+	file := ca.File(t, data, "a.xml", []byte("<broker/>"))
+	defer quorate(t, "stop", "--data", data)
+	for _, args := range [][]string{{"start", file, "--console=off"}, {"restart"}, {"restart", file, "--console=off"}} {
+		out, errs, code := quorate(t, append(args, "--wait=2m", "--data", data)...)
+		if code != 1 || !strings.Contains(out, "no transportConnector") || !strings.Contains(out, "cannot become ready") {
+			t.Fatalf("%s: exit status %d: %s%s", args, code, out, errs)
+		}
+	}
+	must(t, "restart", file, "--console=off", "--stomp=127.0.0.1:0", "--wait=2m", "--data", data)
+}
+
 func TestRestartKeepsLoginVariables(t *testing.T) {
 	data := t.TempDir()
 	file := ca.File(t, t.TempDir(), "activemq.xml", []byte("<broker/>"))
@@ -133,7 +147,7 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 
 func TestRestartFindsAnOmittedSocket(t *testing.T) {
 	data := t.TempDir()
-	restart := []string{"restart", "--wait=2m", "--config", ca.File(t, data, "a.xml", []byte("<broker/>")), "--data", data, "--console=off"}
+	restart := []string{"restart", "--wait=2m", "--config", ca.File(t, data, "a.xml", []byte(servingBroker)), "--data", data, "--console=off"}
 	t.Setenv("QUORATE_SOCKET", filepath.Join(data, "own.sock"))
 	must(t, append(restart, "--store", t.TempDir())...)
 	defer quorate(t, "stop", "--data", data)
@@ -152,8 +166,8 @@ func TestRestartKeepsTheInstallation(t *testing.T) {
 		t.Fatal(err)
 	}
 	ca.File(t, "bin", "env", []byte("export ACTIVEMQ_WEB_USER=ann ACTIVEMQ_WEB_PASSWORD=own"))
-	ca.File(t, "conf", "activemq.xml", []byte("<broker/>"))
-	other := ca.File(t, "conf", "other.xml", []byte("<broker/>"))
+	ca.File(t, "conf", "activemq.xml", []byte(servingBroker))
+	other := ca.File(t, "conf", "other.xml", []byte(servingBroker))
 	must(t, "start", "--wait=2m", "--console=off")
 	defer quorate(t, "stop")
 	if _, errs, code := quorate(t, "restart", "--console=off", other); code != 1 || !strings.Contains(errs, "logins") {
@@ -177,7 +191,7 @@ func TestRestartFromAnotherDirectory(t *testing.T) {
 	root := t.TempDir()
 	t.Chdir(root)
 	t.Setenv("QUORATE_BIN_TIME", "1h")
-	file := ca.File(t, root, "a.xml", fmt.Appendf(nil, `<broker dataDirectory="%s/data"/>`, root))
+	file := ca.File(t, root, "a.xml", fmt.Appendf(nil, `<broker dataDirectory="%s/data">%s</broker>`, root, connector))
 	must(t, "start", file, "--wait=2m", "--console=off", "--data=data", "--store=own", "--bin-time=2h")
 	defer quorate(t, "stop", file)
 	must(t, "message", "send", "q", "text", "--data=data")
@@ -192,7 +206,7 @@ func TestRestartMayOmitZooKeeperAndASmallBin(t *testing.T) {
 	data := t.TempDir()
 	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
 	self := address()
-	restart := []string{"restart", ca.File(t, data, "a.xml", []byte("<broker/>")), "--wait=2m", "--data", data, "--console=off", "--bind", self}
+	restart := []string{"restart", ca.File(t, data, "a.xml", []byte(servingBroker)), "--wait=2m", "--data", data, "--console=off", "--bind", self}
 	must(t, append(restart, "--zk-path=/own", "--bin-time=1h", "--bin-limit=1mb")...)
 	defer quorate(t, "stop", "--data", data)
 	must(t, append(restart, "--wait=1ms", "--peers="+self+","+address()+","+address())...)
@@ -220,7 +234,7 @@ func TestRestartKeepsAMemberInItsCluster(t *testing.T) {
 
 func TestRestartReadsTheSettingsOfAnyNode(t *testing.T) {
 	data, dir := t.TempDir(), t.TempDir()
-	restart := []string{"restart", ca.File(t, data, "a.xml", []byte("<broker/>")), "--wait=2m", "--data", data, "--console=off"}
+	restart := []string{"restart", ca.File(t, data, "a.xml", []byte(servingBroker)), "--wait=2m", "--data", data, "--console=off"}
 	defer quorate(t, "stop", "--data", data)
 	t.Run("start", func(t *testing.T) {
 		t.Chdir(dir)

@@ -45,7 +45,8 @@ A node that is still waiting for other nodes keeps running, and the exit status 
 --ready. The status is 1 if the node exits, or has opened no socket after a --wait of at least ten
 seconds. It is also 1 if the node has a problem that needs an operator, such as a port in use, no
 usable connector, a peer that refuses it or an unreachable ZooKeeper; the node then keeps running
-and retries. In a systemd service, only --ready gives status 1 while the node runs.`,
+and retries. Without a connector, the command returns at once. In a systemd service, only --ready
+gives status 1 while the node runs.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
@@ -255,8 +256,8 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	return awaitReady(ctx, out, cfg, ended, wait, func() { tail(out, name, before) })
 }
 
-// awaitReady prints the node's progress until the node is ready, the node exits, or wait has
-// passed. If the node exits or opens no socket, it calls printLog.
+// awaitReady prints the node's progress until the node is ready, reports a lasting fault or exits, or
+// until wait has passed. If the node exits or opens no socket, it calls printLog.
 func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-chan error, wait time.Duration, printLog func()) error {
 	client := console.NewClient(cfg.AdminSocket)
 	ctx, cancel := context.WithTimeout(ctx, wait)
@@ -297,6 +298,10 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 		if st.Ready {
 			fmt.Fprintln(out, "ready")
 			return nil
+		}
+		if st.Lasting {
+			fmt.Fprintln(out, "the node is running but cannot become ready; correct its configuration, and restart it")
+			return &notReadyError{st}
 		}
 	}
 }

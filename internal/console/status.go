@@ -47,6 +47,7 @@ type Status struct {
 	Ready    bool      `json:"ready"`             // the node is a serving master, or a slave that follows one
 	Reason   string    `json:"reason,omitempty"`  // why the node is not ready, or why it failed
 	Fault    bool      `json:"fault,omitempty"`   // Reason needs an operator's attention; the node is not merely waiting for other nodes
+	Lasting  bool      `json:"lasting,omitempty"` // the Fault ends only with a restart, so it is useless to wait for the node
 	Master   string    `json:"master,omitempty"`  // the master's member name, if known
 	Clients  []string  `json:"clients,omitempty"` // URLs at which clients reach the master, or this node if Edge is accepting
 	Console  string    `json:"console,omitempty"` // URL of this node's console

@@ -21,6 +21,7 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 		s.Fault = s.Role == console.Failed
 	case len(n.cfg.Transports) == 0 && len(n.cfg.Networks) == 0:
 		s.Ready, s.Fault, s.Reason = false, true, noConnector
+		s.Lasting = true // a reload adds no transportConnector
 		return
 	case ports != "" && (!serving || n.edge.Load() != nil):
 		s.Ready, s.Fault, s.Reason = false, true, ports
