@@ -16,17 +16,17 @@ func TestConfigCheckKnowsTheRequiredLogins(t *testing.T) {
 	}
 	open, closed := file("open.xml", ""), file("closed.xml", `<plugins><simpleAuthenticationPlugin><users>
 		<authenticationUser username="ann" password="secret" groups="users"/></users></simpleAuthenticationPlugin></plugins>`)
-	check := func(when, file string, want bool) {
+	check := func(when, file string, want int) {
 		t.Helper()
-		if out, errs, code := quorate(t, "config", "check", file); code != 0 || strings.Contains(out, "requires logins") != want {
+		if out, errs, code := quorate(t, "config", "check", file); code != want || strings.Contains(errs, "requires logins") != (want == 1) {
 			t.Errorf("%s: exit status %d: %s%s", when, code, out, errs)
 		}
 	}
-	check("without a node", open, false)
+	check("without a node", open, 0)
 	must(t, "start", "--wait=2m", "--console=off", "--config", closed)
 	defer quorate(t, "stop", "--data", data)
-	check("with a running node", open, true)
-	check("with the node's file", closed, false)
+	check("with a running node", open, 1)
+	check("with the node's file", closed, 0)
 	must(t, "cluster", "lift", "logins", "--yes", "--data", data)
-	check("after the command", open, false)
+	check("after the command", open, 0)
 }

@@ -28,9 +28,9 @@ func configCheckCommand() *cobra.Command {
 setting, ignored or refused, with its line number and the reason. The command also lists the
 files in the conf directory, and shows whether each one is read.
 
-The exit status is 1 if anything is refused. A node cannot start with such a file. With --strict,
-it is also 1 if a setting is ignored, as a misspelt one is, or has a warning, or if FILE
-lacks logins or permissions that the cluster of the running node requires.`,
+The exit status is 1 if anything is refused. A node cannot start with such a file. It is also 1
+if FILE lacks logins or permissions that the cluster of the running node requires. With --strict,
+it is also 1 if a setting is ignored, as a misspelt one is, or has a warning.`,
 		Args: cobra.ExactArgs(1),
 	}
 	c.Flags().StringArrayP("define", "D", nil, "set ${name} in the file with `name=value`; may be repeated")

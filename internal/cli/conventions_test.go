@@ -93,7 +93,7 @@ func TestHelpHasNoMarkdownLinks(t *testing.T) {
 
 // Every command that has --yes names its action and its target, and fails unless the answer is yes.
 func TestPrompts(t *testing.T) {
-	data, _ := serve(t, console.Status{Node: "a:1", Members: []console.Member{{Seat: "a:1"}, {Seat: "b:1"}}})
+	data, _ := serve(t, console.Status{Broker: "orders", Node: "a:1", Members: []console.Member{{Seat: "a:1"}, {Seat: "b:1"}}})
 	store := stoppedStore(t)
 	prompts := map[string]struct {
 		args []string
@@ -101,6 +101,7 @@ func TestPrompts(t *testing.T) {
 	}{
 		"cluster replace": {[]string{"b:1", "--data", data}, "Remove the member b:1? [yes/no]"},
 		"cluster init":    {[]string{"--data", data}, "Initialize the cluster from the node a:1? [yes/no]"},
+		"cluster lift":    {[]string{"--data", data}, "Lift the requirement of the broker orders? [yes/no]"},
 		"cluster recover": {[]string{store}, "Create a new cluster from the store " + store + "? [yes/no]"},
 	}
 	eachCommand(New(node.World{}), func(c *cobra.Command, words []string) {

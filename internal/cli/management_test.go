@@ -54,6 +54,9 @@ func TestQueueCommands(t *testing.T) {
 		st.Send(t, "orders.eu", text)
 	}
 	st.Send(t, "orders.us", "four")
+	if _, errs, code := quorate(t, "queue", "retry", "orders.us"); code != 1 || !strings.Contains(errs, "1 skipped because they are not dead letters") {
+		t.Errorf("a retry of a message that has not failed: exit status %d: %s", code, errs)
+	}
 	for _, c := range []struct{ args, want string }{
 		{"queue pause queue://orders.us", "paused orders.us\n"},
 		{"queue list orders.*", `DESTINATION        PENDING  SIZE   CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD-LETTERED  
@@ -66,8 +69,8 @@ queue://orders.us  1        SIZE2  0          1         0         0        0    
 		{"queue drop-group orders.us g", "released 0 groups of orders.us from their consumers\n"},
 		{"queue selectors orders.us", "SELECTOR\n"},
 		{"queue drop-selector orders.us", "deleted 0 cached selectors of orders.us\n"},
-		{"queue retry orders.us", "moved 0 messages from orders.us back to their original destinations\n"},
 		{"queue purge orders.eu", "purged orders.eu\n"},
+		{"queue retry orders.eu", "moved 0 messages from orders.eu back to their original destinations\n"},
 		{"queue delete orders.us", "deleted orders.us\n"},
 		{"message list orders.eu", "MESSAGE  SENT  SIZE  FAILED DELIVERIES  CONSUMER  BODY\n"},
 		{"transaction list", "TRANSACTION  AGE  SENDS  REMOVES  STATE\n"},

@@ -80,7 +80,7 @@ func TestBalanceCommands(t *testing.T) {
 	wantLines(t, run("topic", "show", "prices"), "\npending 1 ", "\nnot enqueued: no_subscription 1 No subscription")
 	wantLines(t, run("topic", "list", "prices"), "OTHER OUTCOMES\n", " no_subscription=1\n")
 	wantLines(t, run("subscription", "show", "c", "s"), "\nenqueued 1 ", "\npending 1 ")
-	wantLines(t, run("subscription", "list"), "SELECTOR\n")
+	wantLines(t, run("subscription", "list"), "SELECTOR OWNER\n")
 	if _, stderr, code := quorate(t, "subscription", "show", "c", "other"); code != 1 || !strings.Contains(stderr, "no durable subscription") {
 		t.Errorf("an unknown subscription: exit status %d, %s", code, stderr)
 	}

@@ -137,7 +137,8 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 			flags string
 			code  int
 		}{
-			"object":     {object, "--print --count=1", 1},
+			"object":     {object, "--print --count=1", 0},
+			"blob":       {message.Message{Wire: &message.Wire{Blob: true, BlobURL: "blob:1"}}, "--print --count=1", 1},
 			"unprinted":  {object, "--count=1", 0},
 			"emptyText":  {message.Message{Format: message.Text, Body: []byte{}}, "--print --count=1", 0},
 			"emptyBytes": {message.Message{Format: message.Bytes}, "--print --count=1", 0},
@@ -150,7 +151,10 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 			if _, err := n.Broker.Post(t.Context(), &c.m); err != nil {
 				t.Fatal(err)
 			}
-			_, errs, code := quorate(t, append([]string{"consumer", "--broker-url", url, "--destination", scheme + name}, strings.Fields(c.flags)...)...)
+			out, errs, code := quorate(t, append([]string{"consumer", "--broker-url", url, "--destination", scheme + name}, strings.Fields(c.flags)...)...)
+			if printed := code == 0 && strings.Contains(c.flags, "--print"); printed && out != string(c.m.Body)+"\n" {
+				t.Errorf("%s %s: printed %q, want the body %q", scheme, name, out, c.m.Body)
+			}
 			if d, _ := n.Broker.Destination(c.m.Destination); code != c.code || c.code != 0 && d.Pending != 1 {
 				t.Errorf("%s %s: exit code %d, %d messages left: %s", scheme, name, code, d.Pending, errs)
 			}
