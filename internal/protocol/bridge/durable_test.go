@@ -110,10 +110,12 @@ func (s *testBroker) resume(id, topic string) *client.Subscription {
 // awaitPending waits until a durable subscription of the client ID has n pending messages.
 func (s *testBroker) awaitPending(id string, n uint64) {
 	s.t.Helper()
-	s.await(fmt.Sprintf("%d messages for %s at %s", n, id, s.name), func() bool {
-		return slices.ContainsFunc(s.Broker.Destinations(), func(d master.DestinationStats) bool {
-			return d.Durable != nil && d.Durable.Client == id && d.Pending == n
-		})
+	s.await(fmt.Sprintf("%d messages for %s at %s", n, id, s.name), func() bool { return s.hasPending(id, n) })
+}
+
+func (s *testBroker) hasPending(id string, n uint64) bool {
+	return slices.ContainsFunc(s.Broker.Destinations(), func(d master.DestinationStats) bool {
+		return d.Durable != nil && d.Durable.Client == id && d.Pending == n
 	})
 }
 

@@ -247,6 +247,19 @@ func (s *testBroker) await(description string, cond func() bool) {
 	}
 }
 
+// awaitWithMarks is like await for a broker whose log is held, but commits the marks that its deliveries need. One
+// commit may not suffice: the marks end while a bridge waits before it opens a subscription again.
+func (s *testBroker) awaitWithMarks(description string, cond func() bool) {
+	s.t.Helper()
+	s.await(description, func() bool {
+		if cond() {
+			return true
+		}
+		s.CommitMarks()
+		return false
+	})
+}
+
 func numbers(from, to int) (all []string) {
 	for i := from; i <= to; i++ {
 		all = append(all, fmt.Sprint(i))

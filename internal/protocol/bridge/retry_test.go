@@ -98,11 +98,11 @@ func (l link) orphan(topic string) {
 	l.source.send(l.source.client(), "/topic/"+topic, "orphan")
 }
 
-func (l link) awaitForwarded() {
-	l.owner().await("a confirmation", func() bool {
-		return slices.ContainsFunc(l.owner().network.Bridges(), func(s State) bool { return s.Forwarded+s.Fetched > 0 })
-	})
+func (l link) hasForwarded() bool {
+	return slices.ContainsFunc(l.owner().network.Bridges(), func(s State) bool { return s.Forwarded+s.Fetched > 0 })
 }
+
+func (l link) awaitForwarded() { l.owner().await("a confirmation", l.hasForwarded) }
 
 func TestRetryOfAnOrphanIsNoResend(t *testing.T) {
 	t.Parallel()
@@ -128,8 +128,7 @@ func TestResendOfAnOrphan(t *testing.T) {
 		l.orphan("t.a")
 		l.source.Hold(true, false)
 		l.up(duplex)
-		l.source.await("the marks", l.source.CommitMarks)
-		l.awaitForwarded()
+		l.source.awaitWithMarks("a confirmation", l.hasForwarded)
 		sub := l.target.resume("ann", "t.>")
 		l.source.Failover()
 		l.source.sendNames("t.a")
