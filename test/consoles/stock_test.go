@@ -136,11 +136,10 @@ func serve(t *testing.T, home string, ready probe, program string, args ...strin
 // TestStockFiles checks that Quorate starts with each stock conf directory, and refuses every request
 // that ActiveMQ refuses with it.
 func TestStockFiles(t *testing.T) {
-	root := os.Getenv("QUORATE_CONSOLES")
+	root := os.Getenv("TEST_CONSOLES")
 	if root == "" {
 		t.Skip("make suite NAME=consoles downloads ActiveMQ and runs this test")
 	}
-	t.Setenv("QUORATE_CONSOLES", "") // a node would refuse it as a misspelt QUORATE_CONSOLE
 	homes, err := filepath.Glob(filepath.Join(root, "[0-9]*"))
 	if err != nil || len(homes) == 0 {
 		t.Fatalf("no installations in %s: %v", root, err)

@@ -29,7 +29,7 @@ type Setup struct {
 	OpenWire bool   // add an OpenWire connector to each node
 	AMQP     bool   // add an AMQP connector to each node
 	MQTT     bool   // add an MQTT connector to each node
-	Secure   bool   // use certificates for replication; QUORATE_SECURE enables this for all clusters
+	Secure   bool   // use certificates for replication; TEST_CERTIFICATES enables this for all clusters
 
 	// NoApprovals leaves it to the test to approve new keys. Otherwise a node that the members refuse is approved.
 	NoApprovals bool
@@ -68,7 +68,7 @@ func New(t testing.TB, s Setup) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Secure = s.Secure || os.Getenv("QUORATE_SECURE") != ""
+	s.Secure = s.Secure || os.Getenv("TEST_CERTIFICATES") != ""
 	c := &Cluster{T: t, Zk: s.Zk, setup: s}
 	root := t.TempDir()
 	for i := range s.Nodes {

@@ -79,7 +79,7 @@ func (n *Node) Start() error {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	// Kill the node when the test process exits for any reason.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	cmd.Env = append(append(os.Environ(), "QUORATE_SECURE="), n.Env...) // a node would refuse the tests' variable as an unknown restriction
+	cmd.Env = append(os.Environ(), n.Env...)
 	if slices.Contains(n.Args, "--console") {
 		cmd.Env = slices.Concat(ConsoleLogin, cmd.Env) // the last value of a variable applies
 	}
