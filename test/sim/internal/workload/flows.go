@@ -281,7 +281,7 @@ func (f *flow) checkBinnedJobs(want uint64) error {
 // eachInBin visits the entries of the bin, or none if the master does not answer.
 func (f *flow) eachInBin(visit func(api.Discard)) {
 	var bin api.List[api.Discard]
-	if f.Cluster.Ask("GET", "/bin", nil, &bin) == nil {
+	if f.Cluster.Ask("GET", "/bin?limit=1000", nil, &bin) == nil {
 		for _, entry := range bin.Items {
 			visit(entry)
 		}
