@@ -110,7 +110,7 @@ func (n *Node) initCluster() (string, error) {
 	st := n.replica.Status()
 	switch {
 	case st.Alone && st.Yielded:
-		return "this node serves its own messages as soon as the other restored nodes are stopped", n.replica.Choose()
+		return "this node serves its own messages as soon as the nodes of the other cluster are stopped", n.replica.Choose()
 	case st.Alone && !st.Chosen:
 		return "the messages of this node are now the data of the cluster, and this node accepts clients", n.replica.Choose()
 	case st.Founded:

@@ -93,9 +93,11 @@ func (n *Node) whyAlone(st *replica.Status) string {
 // cluster from it.
 func whyChosen(st *replica.Status) string {
 	if st.Yielded {
-		return "another node was restored or recovered from the same cluster and has served clients, or this node has lost the file RESCUE and cannot rule that out. " +
-			"If such a node exists, it may have messages that this node lacks: stop this node, move its store directory away, and start it, so that it joins that node. " +
-			"To continue with only this node's messages, stop any such node and run here: quorate cluster init"
+		return "the original cluster has returned, or another node was restored or recovered from the same cluster and has served clients, " +
+			"or this node has lost the file RESCUE and cannot rule that out. " +
+			"Those nodes may have messages that this node lacks: stop this node, move its store directory away, and start it, so that it joins them. " +
+			"If this node has served clients, quorate store salvage reads their messages from that directory. " +
+			"To continue with only this node's messages, stop those nodes and run here: quorate cluster init"
 	}
 	var former, waiting, other []string
 	for _, s := range st.Strangers {

@@ -321,7 +321,8 @@ func TestOpenClusterCloses(t *testing.T) {
 	})
 }
 
-// A test restore serves while the original cluster is down. It gives way when the original cluster returns.
+// A test restore serves while the original cluster is down. It gives way when the original cluster returns,
+// and then waits for an operator.
 func TestRestoreBesideFencesNobody(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		test := c.hosts[3]
@@ -346,5 +347,21 @@ func TestRestoreBesideFencesNobody(t *testing.T) {
 			}
 		}
 		c.confirm(1)
+
+		// The original cluster now has messages that the restored node lacks.
+		c.closeAll()
+		for _, when := range []string{"while the original cluster is down", "after its restart"} {
+			<-time.After(time.Minute)
+			if test.serves() {
+				t.Fatal("the restored node serves again", when)
+			}
+			test.close()
+			test.start()
+		}
+		c.eventually("the restored node leads", func() bool { return test.node.Status().Role == Leader })
+		if err := test.node.Choose(); err != nil {
+			t.Fatal(err)
+		}
+		c.eventually("the restored node serves at the operator's request", test.serves)
 	})
 }

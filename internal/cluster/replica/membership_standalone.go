@@ -10,10 +10,20 @@ package replica
 // waitingToGrow reports whether this node must not serve yet: it is the only voter, it is
 // configured for more replicas, and it has not started to replicate to other nodes.
 func (l *loop) waitingToGrow() bool {
-	if l.chosen && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 {
-		return !l.served || l.n.seesOriginalQuorum()
+	if l.chosenAlone() {
+		return !l.served || l.mustGiveWay()
 	}
 	return l.table != nil && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 && (len(l.conf.GetLearners()) == 0 || l.n.anyForeign(l.conf.GetLearners()))
+}
+
+// chosenAlone reports whether an operator has chosen this node's store for a cluster that has not grown yet.
+func (l *loop) chosenAlone() bool {
+	return l.chosen && l.table.Replicas == 1 && l.n.cfg.Replicas > 1
+}
+
+// mustGiveWay reports whether this restored node serves alone although the original cluster has returned.
+func (l *loop) mustGiveWay() bool {
+	return l.chosenAlone() && l.served && l.n.seesOriginalQuorum()
 }
 
 // anyForeign reports whether any of the nodes belongs to another cluster.

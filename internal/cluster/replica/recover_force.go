@@ -199,15 +199,18 @@ func (l *loop) commitRecovery() {
 // serves. Those nodes may still be running and serving.
 const formerClusterWait = 3 * time.Second
 
-// yield records that another node was recovered from the same former cluster and already serves,
-// for example because a backup was restored on two nodes. The other node has confirmed messages
-// that this node lacks, so this node must not take over when the other node restarts. This node
+// yield records that a related cluster serves instead of this node: a backup was restored on two nodes,
+// or the original cluster has returned after a restore. That cluster has confirmed messages
+// that this node lacks, so this node must not take over when that cluster's nodes restart. This node
 // therefore does not serve until Choose is called, even after its own restart.
 func (l *loop) yield() {
-	if !l.chosen || l.served || l.yielded || l.forced || !l.n.seesSuccessorOf(l.former) {
+	undecided := !l.served && !l.yielded && !l.forced
+	overtaken := l.chosen && undecided && l.n.seesSuccessorOf(l.former)
+	if !overtaken && !l.mustGiveWay() {
 		return
 	}
-	l.yielded = true
+	l.served, l.yielded, l.forced = false, true, false
+	l.n.probation.Store(true)
 	r := recoveryRecord{next: l.table.Cluster, former: l.former, yielded: true}
 	l.n.writer.push(writeTask{call: func() error { return l.n.writeRecovery(r) }})
 }

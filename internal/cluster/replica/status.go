@@ -60,7 +60,7 @@ type Status struct {
 	Resizing  string // leader only: why the number of voters differs from the configuration
 	Learners  []ID   // nodes that receive the log but do not vote yet
 	Refused   string // why the master does not add this node to the cluster
-	Yielded   bool   // with Chosen: another node recovered from the same cluster may have served, so this node waits for Choose
+	Yielded   bool   // with Chosen: a related cluster may have served instead, so this node waits for Choose
 	Strangers []Stranger
 	NoLinks   map[string]string // connection errors that an operator must fix, by address
 
