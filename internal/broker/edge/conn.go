@@ -150,6 +150,25 @@ func (ec *connection) loginAnswered(a *answer) {
 	ec.main.Ended.Store(ec.closing)
 }
 
+// holdsLogin reports whether q is a login that must wait for the admission. The master reads no request before that,
+// so a login in the stream could outlive its client's patience, and replace the client's next connection. mu is held.
+func (e *Edge) holdsLogin(q *request) bool {
+	return !e.admitted && q.Calls(relaywire.CallConnect.Name)
+}
+
+// releaseLogins sends the held logins after the admission of the stream out. mu is held.
+func (e *Edge) releaseLogins(out *relaywire.StreamWriter) {
+	if e.out != out {
+		return
+	}
+	for _, q := range e.unanswered() {
+		if e.holdsLogin(q) {
+			q.repeat(out)
+		}
+	}
+	e.admitted = true
+}
+
 // cancelLogin withdraws the login of a client that has disconnected.
 func (ec *connection) cancelLogin(q *request) {
 	e := ec.e

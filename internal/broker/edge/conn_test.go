@@ -38,6 +38,31 @@ func TestAbandonedLoginIsNotRepeated(t *testing.T) {
 	})
 }
 
+func TestLoginAbandonedAtTheGateReplacesNoConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, master.Config{})
+		k.Broker.BeginHandover(t.Context(), master.HandoverOptions{})
+		k.resumeAfterHandover(t)
+		login := func(e *solo.Edge, gone chan struct{}) outcome {
+			return startBlocking(func(done func(error)) {
+				_, err := dial(t, e, broker.ConnInfo{ClientID: "id", Steal: true, Gone: gone})
+				done(err)
+			})
+		}
+		gone := make(chan struct{})
+		abandoned, next := login(k.a, gone), login(k.b, nil)
+		close(gone)
+		wantKind(t, await(t, abandoned), broker.KindNotMaster)
+		k.Hold(false, false)
+		k.OpenGate()
+		check(t, await(t, next))
+		synctest.Wait()
+		if n := k.Broker.Usage().Accepted; n != 1 {
+			t.Errorf("the master has accepted %d logins, want 1", n)
+		}
+	})
+}
+
 func TestReservationEndsWithALostEdge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cfg master.Config

@@ -40,6 +40,7 @@ type Edge struct {
 	informedBy uint64                  // MasterID of the last master whose FrameAdmitted has arrived, and thus the notices of its resume
 	stream     net.Conn                // the current relay stream, or nil
 	out        *relaywire.StreamWriter // nil while requests are held
+	admitted   bool                    // the master has admitted the current stream; see holdsLogin
 	storesAll  bool                    // the master may store non-persistent messages, or has not answered a ping yet
 	conns      map[uint64]*connection
 	requests   map[uint64]*request // those without an answer
@@ -102,6 +103,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 			in.Silence = timing.Timeout(relaywire.Silence)
 			e.mu.Lock()
 			e.informedBy, e.inTransfer = hello.MasterID, false
+			e.releaseLogins(out)
 			e.mu.Unlock()
 			attached()
 		} else if err == nil {

@@ -72,7 +72,7 @@ func (e *Edge) register(q *request) {
 		if s.filter(q); e.out != nil {
 			q.repeat(e.out)
 		}
-	} else if e.out != nil {
+	} else if e.out != nil && !e.holdsLogin(q) {
 		q.sent = true
 		q.AddTo(e.out)
 	}

@@ -31,7 +31,7 @@ func (e *Edge) resume(masterID uint64, stream net.Conn, out *relaywire.StreamWri
 	for _, ec := range conns {
 		out.Add(relaywire.FrameResume, nil, relaywire.Encode(ec.save(byConn[ec])))
 	}
-	e.stream, e.lastMaster = stream, masterID
+	e.stream, e.lastMaster, e.admitted = stream, masterID, false
 	e.out = out // no other frame may precede the saved connections
 	e.ping(out)
 	for _, ec := range conns {
@@ -43,7 +43,11 @@ func (e *Edge) resume(masterID uint64, stream net.Conn, out *relaywire.StreamWri
 		}
 	}
 	for _, q := range requests {
-		q.repeat(out)
+		if e.holdsLogin(q) {
+			q.sent, q.repeated = false, false
+		} else {
+			q.repeat(out)
+		}
 	}
 	e.mu.Unlock()
 	for _, fn := range finish {
