@@ -113,7 +113,8 @@ func TestJMSCompatibility(t *testing.T) {
 		row(cells...)
 	}
 	row("protocol", "tight, cache", "tight", "cache", "neither")
-	classes := jmsClient(t, clients[0])
+	// The clients for Jakarta translate the names of exception classes only in version 12 of the protocol.
+	classes := jmsClient(t, jmsClients[0])
 	for _, version := range []int{1, 3, 5, 9, 10, 11, 12} {
 		var options []string
 		for _, encoding := range []struct{ tight, cache bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
