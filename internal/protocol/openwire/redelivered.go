@@ -97,6 +97,7 @@ type progress = int32
 
 const (
 	progressUnknown    progress = iota // not at all, or only individually
+	progressModeOpen                   // once, in a way that does not show whether the consumer acknowledges in batches
 	progressAcked                      // outside a transaction, so the consumer has finished with its earlier messages
 	progressTransacted                 // in a transaction, so its earlier messages may have been rolled back
 )
@@ -172,7 +173,7 @@ func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outc
 			continue
 		}
 		switch k.progress.Load() {
-		case progressUnknown:
+		case progressUnknown, progressModeOpen:
 			return outcome, false
 		case progressTransacted:
 			outcome = giveUp(", and the transaction of the first delivery may have been rolled back")
@@ -212,8 +213,11 @@ func consumesFrom(from, d message.Destination) bool {
 // acknowledgement decides.
 func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bool) {
 	next := progressAcked
-	if transacted {
+	switch {
+	case transacted:
 		next = progressTransacted
+	case k.leavesModeOpen(a):
+		next = progressModeOpen
 	}
 	onThisConnection := c.delivery(a.LastMessageID.BrokerSequenceID) != 0
 	if onThisConnection && a.AckType != wire.AckIndividual && !k.pooled() && k.progress.Load() != next {
@@ -229,6 +233,17 @@ func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bo
 		c.ackOldCopy(k, a, a.FirstMessageID)
 	}
 	c.settleDuplicates()
+}
+
+// leavesModeOpen reports whether a is the first acknowledgement of a consumer of unknown mode, and covers one message. A
+// consumer with optimizeAcknowledge begins like that too, because its timeout passes during a failover.
+func (k *consumer) leavesModeOpen(a *wire.MessageAck) bool {
+	if !k.batches.unknownMode || a.MessageCount != 1 || k.progress.Load() != progressUnknown {
+		return false
+	}
+	k.calls.Lock()
+	defer k.calls.Unlock()
+	return k.pull == nil // a consumer that pulls never acknowledges in batches
 }
 
 // acknowledgesLazily reports whether a comes from a consumer with optimizeAcknowledge, or may come from a DUPS_OK subscriber.

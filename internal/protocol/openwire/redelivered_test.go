@@ -285,3 +285,29 @@ func TestLazyConsumerGetsDuplicatesAgain(t *testing.T) {
 		p.crashAndExpect(address)
 	})
 }
+
+// The Java client can restore a consumer without optimizeAcknowledge. Its first acknowledgement then covers a single
+// message, because its timeout has passed during the failover. Only the next one shows whether it acknowledges in batches.
+func TestRestoredConsumerShowsItsMode(t *testing.T) {
+	for name, lazy := range map[string]bool{"in batches": true, "singly": false} {
+		t.Run(name, func(t *testing.T) {
+			solo.Test(t, func(t *testing.T) {
+				address, p := sendAndReconnect(t, "1", "2", "3", "4")
+				id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
+				p.consume("q", 1, 0)
+				p.mustSucceed(&wire.ConsumerControl{ConsumerID: id, Prefetch: 10})
+				got := p.receive("1+1", "2+1", "3+1", "4+1")
+				p.mustSucceed(duplicateAck(got[0]))
+				p.mustSucceed(ack(wire.AckStandard, got[1]))
+				if lazy {
+					p.mustSucceed(ack(wire.AckStandard, got[2:]...))
+					p.mustSucceed(ack(wire.AckStandard, p.receive("1+1")...))
+				} else { // the duplicate becomes a dead letter
+					p.mustSucceed(ack(wire.AckStandard, got[2]))
+					p.mustSucceed(ack(wire.AckStandard, got[3]))
+				}
+				p.crashAndExpect(address)
+			})
+		})
+	}
+}
