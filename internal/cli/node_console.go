@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/logging"
+	"github.com/quorate/quorate/internal/base/platform"
 	"github.com/quorate/quorate/internal/cli/daemon"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
@@ -117,6 +118,7 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	for _, f := range report.Warnings() {
 		configLog.Warn(report.Text(f))
 	}
+	platform.RelaxTimers()
 	defer limits.LimitProcess(cfg.MemoryLimit, log.With(logging.ComponentKey, "quorate.node"))()
 	n, err := node.New(world, cfg, report, log, Version)
 	if err != nil {

@@ -16,6 +16,12 @@ func DropCache(uintptr) {}
 // StartWriteback does nothing.
 func StartWriteback(uintptr, int64, int64) {}
 
+// RelaxTimers does nothing.
+func RelaxTimers() {}
+
+// SyncData calls the method of f.
+func SyncData(f interface{ SyncData() error }, _ uintptr) error { return f.SyncData() }
+
 // Unresponsive always reports false. On these systems, keep-alive probes and the retransmission
 // timeout close the connection to an unresponsive peer.
 func Unresponsive(syscall.RawConn, time.Duration) bool { return false }

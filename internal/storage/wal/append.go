@@ -172,7 +172,7 @@ func (l *Log) sync() error {
 	if w.synced == w.end {
 		return nil
 	}
-	if err := w.file.SyncData(); err != nil {
+	if err := w.syncData(l.fs); err != nil {
 		return l.fail("sync segment "+w.seg.name, err)
 	}
 	w.synced = w.end

@@ -81,6 +81,14 @@ func (w *writer) startWriteback() {
 	w.started = to
 }
 
+// syncData makes the written bytes durable. Any other file system than the real one must see the call.
+func (w *writer) syncData(fs vfs.FS) error {
+	if fs == vfs.Default {
+		return platform.SyncData(w.file, w.file.Fd())
+	}
+	return w.file.SyncData()
+}
+
 // put writes b at an offset of the file.
 func (w *writer) put(b []byte, at int64) error {
 	if len(b) == 0 {

@@ -54,7 +54,7 @@ var Mutants = []Mutant{
 	{"minority", "an entry counts as committed when one node has it",
 		[]Patch{{"go.etcd.io/raft/v3:quorum/majority.go", "pos := n - (n/2 + 1)", "pos := n - (n/2 + 1); if PLANTED { pos = n - 1 }"}}},
 	{"nosync", "the log is not flushed",
-		skip("internal/storage/wal/append.go", "if err := w.file.SyncData(); err != nil {\n		return l.fail(\"sync segment \"+w.seg.name, err)\n	}")},
+		skip("internal/storage/wal/append.go", "if err := w.syncData(l.fs); err != nil {\n		return l.fail(\"sync segment \"+w.seg.name, err)\n	}")},
 	{"anyvote", "a node votes for a candidate whose log is behind its own",
 		[]Patch{{"go.etcd.io/raft/v3:raft.go", "r.raftLog.isUpToDate(candLastID)", "(r.raftLog.isUpToDate(candLastID) || PLANTED && candLastID.index > 0)"}}},
 	{"torn", "a record with a wrong checksum is accepted",
