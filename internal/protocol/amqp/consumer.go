@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/ordered"
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/message"
@@ -61,6 +62,7 @@ type consumer struct {
 	paused          bool                      // the consumer is in connection.mu.paused
 	stalled         bool                      // the consumer is in session.stalled
 	oversizeLogged  bool                      // a message above max-message-size has been logged
+	unsettled       ordered.List[*unsettled]  // its part of session.unsettled
 	used            usage                     // unsettled deliveries outside transactions
 	returning       int                       // goroutines that are returning unsent deliveries to their queue
 	recalling       bool                      // the broker has not yet confirmed the return of excess deliveries
@@ -390,12 +392,10 @@ func (k *consumer) detach(closed bool, done func(error)) {
 // forgetAll removes the link's unsettled deliveries from its session, except those that have an
 // outcome in an open transaction. mu is held.
 func (k *consumer) forgetAll() {
-	if k.used.count > 0 {
-		for _, u := range k.s.unsettled {
-			if u.consumer == k && u.tx == nil {
-				k.s.forget(u)
-				k.s.returned.include(u.id)
-			}
+	for _, u := range k.unsettled.Slice() {
+		if u.tx == nil {
+			k.s.forget(u)
+			k.s.returned.include(u.id)
 		}
 	}
 	k.s.c.resumeConsumers()

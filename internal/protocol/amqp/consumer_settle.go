@@ -25,6 +25,8 @@ type unsettled struct {
 	settledInTx bool         // the client settled the delivery while tx was open
 }
 
+func (u *unsettled) Compare(o *unsettled) int { return cmp.Compare(u.id, o.id) }
+
 // handleDisposition applies a client's disposition to the deliveries that it covers [AMQP 2.6.12].
 func (s *session) handleDisposition(d *wire.Disposition) {
 	if state, ok := d.State.(*wire.TransactionalState); ok {
@@ -91,11 +93,15 @@ func (s *session) unsettledRange(first, last uint32) []*unsettled {
 // run as a range. A delivery marked as separate starts a new run.
 func groupByConsumer(all []*unsettled) [][]*unsettled {
 	var split [][]*unsettled
+	first := map[*consumer]int{} // the index of each consumer's first run
 	for _, u := range all {
-		i := slices.IndexFunc(split, func(run []*unsettled) bool { return run[0].consumer == u.consumer })
-		if i < 0 || u.separate {
+		i, known := first[u.consumer]
+		if !known || u.separate {
 			i = len(split)
 			split = append(split, nil)
+		}
+		if !known {
+			first[u.consumer] = i
 		}
 		split[i] = append(split[i], u)
 	}

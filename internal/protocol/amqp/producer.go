@@ -212,13 +212,30 @@ func (p *producer) detach(_ bool, done func(error)) {
 	c.mu.controlBytes -= p.controlBytes
 	var incomplete *transaction
 	if m := p.current; m != nil {
-		c.mu.partialBytes -= m.size
-		incomplete, p.current = c.transactionOf(m.state), nil
+		incomplete = c.transactionOf(m.state)
+		p.endMessage()
 	}
 	p.awaitOutcomes(ended)
 	c.mu.Unlock()
 	incomplete.markRollbackOnly(errIncomplete)
 	ended.done()
+}
+
+// beginMessage makes m the message that the link is receiving. mu is held.
+func (p *producer) beginMessage(m *incoming) {
+	c := p.s.c
+	if c.mu.receiving == nil {
+		c.mu.receiving = map[*producer]struct{}{}
+	}
+	p.current, c.mu.receiving[p] = m, struct{}{}
+}
+
+// endMessage undoes beginMessage. mu is held.
+func (p *producer) endMessage() {
+	c := p.s.c
+	c.mu.partialBytes -= p.current.size
+	p.current = nil
+	delete(c.mu.receiving, p)
 }
 
 // replenish grants new credit when the client has used most of its credit. The credit is the number
@@ -296,7 +313,7 @@ func (p *producer) addTransfer(t *wire.Transfer, payload []byte) (*incoming, err
 	if m == nil {
 		p.count++
 		m = &incoming{id: t.DeliveryID.Or(0), localHandle: p.count - p.first, format: t.MessageFormat.Or(0)}
-		p.current = m
+		p.beginMessage(m)
 	}
 	m.settled, m.resumed = m.settled || t.Settled.Or(false), m.resumed || t.Resume
 	if tx, ok := t.State.(*wire.TransactionalState); ok { // no limit counts the state, so only its id is kept
@@ -308,8 +325,7 @@ func (p *producer) addTransfer(t *wire.Transfer, payload []byte) (*incoming, err
 		return m, newError(wire.TransferLimitExceeded, "link credit exceeded: received message %d, but the credit ends at %d", p.count, p.limit)
 	}
 	if t.Aborted || m.resumed && !t.More {
-		p.current = nil
-		c.mu.partialBytes -= m.size
+		p.endMessage()
 		p.finished++
 		p.replenish()
 		return nil, nil
@@ -325,8 +341,7 @@ func (p *producer) addTransfer(t *wire.Transfer, payload []byte) (*incoming, err
 	if t.More {
 		return nil, nil
 	}
-	p.current = nil
-	c.mu.partialBytes -= m.size
+	p.endMessage()
 	p.received++
 	p.pending++
 	m.sequence = p.received

@@ -37,11 +37,9 @@ func (c *connection) transactionOf(state wire.State) *transaction {
 
 // hasPartial reports whether any link has a partly received message that belongs to t. mu is held.
 func (c *connection) hasPartial(t *transaction) bool {
-	for _, s := range c.mu.sessions {
-		for _, l := range s.links {
-			if p, ok := l.(*producer); ok && p.current != nil && c.transactionOf(p.current.state) == t {
-				return true
-			}
+	for p := range c.mu.receiving {
+		if c.transactionOf(p.current.state) == t {
+			return true
 		}
 	}
 	return false

@@ -93,6 +93,7 @@ func (w *writer) sendNext() bool {
 		if !k.presettled && !k.browser {
 			u := &unsettled{consumer: k, id: id, delivery: d.ID, bytes: d.Retained()}
 			s.unsettled[id] = u
+			k.unsettled.Add(u)
 			u.count(1)
 			u.flagged, visible = k.applyFlag(d)
 		}

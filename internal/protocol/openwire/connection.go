@@ -81,8 +81,8 @@ type connection struct {
 
 	mu struct {
 		sync.Mutex
-		consumers map[wire.ConsumerID]*consumer
-		producers map[wire.ProducerID]producer
+		consumers bySession[*consumer]
+		producers bySession[producer]
 		emptyTxs  map[int64]bool // the numbers of the local transactions that have a Begin and no work
 	}
 	out            writer
@@ -97,8 +97,8 @@ func newConnection(conn net.Conn, b broker.Broker, o Options) *connection {
 	c.reader.SetLimits(wire.Login())
 	c.doneNoResponse = func(err error) { c.answer(request{}, err) }
 	c.queues.init()
-	c.mu.consumers = make(map[wire.ConsumerID]*consumer)
-	c.mu.producers = make(map[wire.ProducerID]producer)
+	c.mu.consumers = bySession[*consumer]{}
+	c.mu.producers = bySession[producer]{}
 	c.mu.emptyTxs = make(map[int64]bool)
 	return c
 }

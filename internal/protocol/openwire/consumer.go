@@ -109,17 +109,17 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 func (c *connection) addConsumer(k *consumer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.consumers[k.id] != nil || c.Broken { // Broken: the client has disconnected, and only its queued commands are being finished; see duplex.Conn.Outlive
+	if _, exists := c.mu.consumers.get(k.id); exists || c.Broken { // Broken: the client has disconnected, and only its queued commands are being finished; see duplex.Conn.Outlive
 		return false
 	}
-	c.mu.consumers[k.id] = k
+	c.mu.consumers.put(k.id, k)
 	return true
 }
 
 func (c *connection) removeConsumer(k *consumer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.mu.consumers, k.id)
+	c.mu.consumers.remove(k.id)
 }
 
 // consumer looks up a consumer of this connection.
@@ -129,7 +129,8 @@ func (c *connection) consumer(id *wire.ConsumerID) *consumer {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.consumers[*id]
+	k, _ := c.mu.consumers.get(*id)
+	return k
 }
 
 // Deliver queues a delivery from the broker for writing. It does not block.

@@ -48,7 +48,7 @@ func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error
 		p.window = &window{producer: info.ProducerID}
 	}
 	c.mu.Lock()
-	c.mu.producers[*info.ProducerID] = p
+	c.mu.producers.put(wire.ConsumerID(*info.ProducerID), p)
 	c.mu.Unlock()
 	l.conn.AddProducer(info.ProducerID.String(), fromDestination(info.Destination))
 	return nil
@@ -61,13 +61,12 @@ func (c *connection) producer(id *wire.ProducerID) (p producer, known bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, known = c.mu.producers[*id]
-	return p, known
+	return c.mu.producers.get(wire.ConsumerID(*id))
 }
 
 func (c *connection) removeProducer(l *sessionQueue, id wire.ProducerID) {
 	c.mu.Lock()
-	delete(c.mu.producers, id)
+	c.mu.producers.remove(wire.ConsumerID(id))
 	c.mu.Unlock()
 	l.conn.RemoveProducer(id.String())
 }
@@ -77,10 +76,8 @@ func (c *connection) producersOf(id *wire.SessionID) []wire.ProducerID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var all []wire.ProducerID
-	for p := range c.mu.producers {
-		if p.ConnectionID == id.ConnectionID && p.SessionID == id.Value {
-			all = append(all, p)
-		}
+	for number := range c.mu.producers[*id] {
+		all = append(all, wire.ProducerID{ConnectionID: id.ConnectionID, SessionID: id.Value, Value: number})
 	}
 	return all
 }

@@ -1,6 +1,8 @@
 package openwire
 
 import (
+	"maps"
+	"slices"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -37,11 +39,12 @@ func (c *connection) remove(l *sessionQueue, r request, info *wire.RemoveInfo) {
 func (c *connection) consumersOf(id *wire.SessionID) []*consumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if id != nil {
+		return slices.Collect(maps.Values(c.mu.consumers[*id]))
+	}
 	var all []*consumer
-	for _, k := range c.mu.consumers {
-		if id == nil || k.id.ConnectionID == id.ConnectionID && k.id.SessionID == id.Value {
-			all = append(all, k)
-		}
+	for _, session := range c.mu.consumers {
+		all = slices.AppendSeq(all, maps.Values(session))
 	}
 	return all
 }

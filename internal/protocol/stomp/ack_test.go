@@ -13,33 +13,41 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
+// withDeliveries returns a STOMP 1.1 session whose subscription has the deliveries 1 to n, all with one message id.
+func withDeliveries(n uint64) (*session, *subscription) {
+	s, sub := &session{version: frame.V11}, &subscription{number: 1}
+	s.register(sub)
+	for id := range n {
+		s.expectAck(sub, &broker.Delivery{ID: id + 1, Message: &message.Message{ID: "same"}})
+	}
+	return s, sub
+}
+
 // Before STOMP 1.2, an ACK names a message id, which several messages may share. The ACK then
 // applies to the oldest of them.
 func TestAckOfSharedMessageIDTakesTheOldest(t *testing.T) {
 	for _, tx := range []*transaction{nil, {}} {
-		sub := &subscription{}
-		for id := range uint64(4) {
-			sub.unacked = append(sub.unacked, unacked{d: &broker.Delivery{ID: id}, messageID: "same"})
-		}
-		for want := range uint64(4) {
-			d := sub.byMessageID("same").d
-			if d.ID != want {
-				t.Fatalf("the ACK takes %+v, want delivery %d", d, want)
+		s, _ := withDeliveries(4)
+		for want := uint64(1); want <= 4; want++ {
+			u, _ := s.byMessageID("same", nil)
+			if u.id != want {
+				t.Fatalf("the ACK takes delivery %d, want %d", u.id, want)
 			}
-			sub.settle(d, true, tx)
+			s.settle(u, true, tx)
 		}
 	}
 }
 
 func TestCumulativeAckAfterANackInOneTransaction(t *testing.T) {
-	sub, tx := new(subscription), new(transaction)
-	for id := range uint64(4) {
-		sub.unacked = append(sub.unacked, unacked{d: &broker.Delivery{ID: id + 1}})
+	s, sub := withDeliveries(4)
+	tx := new(transaction)
+	for _, id := range []uint64{2, 3} {
+		u, _ := sub.find(id)
+		s.settle(u, id == 3, tx)
 	}
-	sub.stage(1, false, tx)
-	sub.stage(2, true, tx)
-	if sub.release(tx, true); len(sub.unacked) != 1 || sub.unacked[0].d.ID != 4 {
-		t.Errorf("%d deliveries are left, want only the last", len(sub.unacked))
+	s.release(tx, true)
+	if u, _ := sub.open.First(); u.id != 4 || sub.staged.Len() > 0 || s.mu.names.Len() != 1 {
+		t.Errorf("%d deliveries from %d on are left, want only the last", s.mu.names.Len(), u.id)
 	}
 }
 

@@ -26,12 +26,7 @@ func (s *session) Deliver(d *broker.Delivery) {
 		return
 	}
 	if sub.mode != ackAuto && !d.End {
-		u := unacked{d: d}
-		if s.version < frame.V12 {
-			s.mu.delivered++
-			u.messageID, u.order = s.echoedID(d.Message.JMSMessageID()), s.mu.delivered
-		}
-		sub.unacked = append(sub.unacked, u)
+		s.expectAck(sub, d)
 	}
 	if r := sub.receipt; r != nil && !r.sent {
 		r.followers = append(r.followers, item{delivery: d, sub: sub})

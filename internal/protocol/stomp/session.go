@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/ordered"
 	"github.com/quorate/quorate/internal/base/tcp"
 	"github.com/quorate/quorate/internal/broker"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
@@ -55,7 +56,8 @@ type session struct {
 		sync.Mutex
 		subs      map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
 		numbers   map[uint64]*subscription
-		delivered uint64                         // the last unacked.order
+		names     ordered.List[*messageName]     // of the unacknowledged deliveries
+		delivered uint64                         // the last messageName.order
 		closing   int                            // subscriptions that the writer has yet to close
 		returned  bool                           // an ended subscription has returned messages to their queue
 		tempNames map[message.Destination]string // the inverse of temps
@@ -134,8 +136,8 @@ func (s *session) cumulativeOwner(f *frame.Frame) *subscription {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if sub, _, err := s.find(f); err == nil && sub.mode == ackClient {
-		return sub
+	if u, err := s.find(f); err == nil && u.sub.mode == ackClient {
+		return u.sub
 	}
 	return nil
 }
@@ -144,14 +146,15 @@ func (s *session) cumulativeOwner(f *frame.Frame) *subscription {
 func (s *session) isHeld(f *frame.Frame) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sub, d, err := s.find(f)
+	u, err := s.find(f)
 	if err != nil {
 		return false
 	}
-	if i, ok := sub.indexOf(d.ID); ok && sub.mode == ackClient && f.Command == frame.Ack {
-		return slices.ContainsFunc(sub.unacked[:i+1], func(u unacked) bool { return u.tx != nil })
+	if u.sub.mode == ackClient && f.Command == frame.Ack {
+		first, ok := u.sub.staged.First()
+		return ok && first.id <= u.id
 	}
-	return sub.holder(d) != nil
+	return u.tx != nil
 }
 
 // countQueued counts a frame that waits behind a blocked one. sub is its cumulativeOwner.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/ordered"
 	"github.com/quorate/quorate/internal/broker"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/message"
@@ -35,12 +36,11 @@ type subscription struct {
 	transformation string // the transformation header of SUBSCRIBE, which selects the text form of map messages
 	receipt        *reply // the reply to SUBSCRIBE, which precedes all messages; may be nil
 	source         broker.Subscription
-	calls          sync.Mutex   // serializes Ack, Settle and Close, which the broker does not allow concurrently
-	unacked        []unacked    // in the order of delivery; guarded by session.mu
-	committed      uint64       // the newest delivery that a COMMIT has included; guarded by session.mu
-	staged         int          // number of leading entries of unacked that are known to be acknowledged in open transactions; guarded by session.mu
-	queuedAcks     atomic.Int32 // its ACK and NACK frames that wait behind a blocked frame; see overtakes
-	closed         atomic.Bool  // no more messages are written
+	calls          sync.Mutex            // serializes Ack, Settle and Close, which the broker does not allow concurrently
+	open, staged   ordered.List[unacked] // its deliveries without and with a transaction; guarded by session.mu
+	committed      uint64                // the newest delivery that a COMMIT has included; guarded by session.mu
+	queuedAcks     atomic.Int32          // its ACK and NACK frames that wait behind a blocked frame; see overtakes
+	closed         atomic.Bool           // no more messages are written
 }
 
 // subscribe handles SUBSCRIBE. If the ID is in use, both subscriptions exist side by side, as in
@@ -86,7 +86,7 @@ func (s *session) unregister(sub *subscription) {
 		delete(s.mu.subs, sub.key)
 	}
 	delete(s.mu.numbers, sub.number)
-	s.mu.returned = s.mu.returned || len(sub.unacked) > 0
+	s.mu.returned = s.untrackAll(sub) || s.mu.returned
 }
 
 // parseSubscribe parses and validates a SUBSCRIBE frame.

@@ -14,7 +14,7 @@ const maxTransactions = 1000
 // them again, as in ActiveMQ.
 type transaction struct {
 	tx   broker.Tx
-	subs map[*subscription]struct{} // subscriptions with acknowledgements in the transaction; guarded by session.mu
+	acks []unacked // the deliveries that the transaction has acknowledged; guarded by session.mu
 }
 
 // brokerTx returns the broker's transaction, or nil if t is nil.
@@ -29,15 +29,6 @@ func (t *transaction) brokerTx() broker.Tx {
 func (t *transaction) fail(err error) {
 	if t != nil {
 		t.tx.Fail(err)
-	}
-}
-
-// release applies or discards the acknowledgements of a finished transaction.
-func (s *session) release(t *transaction, committed bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for sub := range t.subs {
-		sub.release(t, committed)
 	}
 }
 

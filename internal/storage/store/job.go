@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/base/ordered"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -43,6 +44,9 @@ type Job struct {
 	body bodyID // ID of the job's shared body, if BodySize is not 0
 }
 
+// Compare orders jobs by their positions.
+func (j *Job) Compare(o *Job) int { return compareJobs(j.JobPos, o.JobPos) }
+
 func (j *Job) bytes() uint64 { return uint64(len(j.Spec) + len(j.Header) + j.BodySize) }
 
 const jobOverhead = 160
@@ -63,7 +67,7 @@ const jobDeltaMemory = 64
 // jobChanges are the jobs that a generation touched.
 type jobChanges struct {
 	byID map[JobID]*jobDelta
-	live jobList // changed jobs that still exist
+	live ordered.List[*Job] // changed jobs that still exist
 }
 
 // find returns the job with the given ID. known reports whether the generation changed the job. If
@@ -90,13 +94,13 @@ func (c *jobChanges) put(id JobID, before, next *Job) (memory int64) {
 		c.byID[id] = d
 		memory += jobDeltaMemory
 	} else if d.current != nil {
-		c.live.remove(d.current.JobPos)
+		c.live.Remove(d.current)
 		memory -= d.current.memory()
 	}
 	d.current = next
 	switch {
 	case next != nil:
-		c.live.insert(next)
+		c.live.Add(next)
 		memory += next.memory()
 	case d.oldDue == 0: // created and ended within this generation
 		delete(c.byID, id)

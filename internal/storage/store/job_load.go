@@ -85,19 +85,21 @@ func (l *jobLoader) overlay(after JobPos) (*index, error) {
 	want := l.n - len(l.out)
 	collect := func(g *generation, visible func(*Job) bool) {
 		n := 0
-		g.jobs.live.from(after, func(j *Job) bool {
+		for j := range g.jobs.live.From(&Job{JobPos: JobPos{after.Due, after.ID + 1}}) {
 			if visible(j) {
 				l.recent = append(l.recent, j)
 				n++
 			}
-			return n < want
-		})
+			if n >= want {
+				break
+			}
+		}
 	}
 	collect(s.mu.active, func(*Job) bool { return true })
 	if s.mu.closing != nil {
 		collect(s.mu.closing, func(j *Job) bool { _, known := s.mu.active.jobs.find(j.ID); return !known })
 	}
-	slices.SortFunc(l.recent, func(a, b *Job) int { return compareJobs(a.JobPos, b.JobPos) })
+	slices.SortFunc(l.recent, (*Job).Compare)
 	s.mu.ix.users.Add(1)
 	return s.mu.ix, nil
 }

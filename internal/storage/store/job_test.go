@@ -4,45 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/quorate/quorate/internal/testkit/seed"
 )
-
-func TestJobList(t *testing.T) {
-	seed.Each(t, 1, func(t *testing.T, n uint64) {
-		r := rand.New(rand.NewPCG(n, 0))
-		var l jobList
-		var want []JobPos
-		steps := large(8000, 20_000)
-		for i := range steps {
-			if len(want) > 0 && r.IntN(5) < 1+i*5/(2*steps) {
-				k := r.IntN(len(want))
-				l.remove(want[k])
-				want = slices.Delete(want, k, k+1)
-				continue
-			}
-			p := JobPos{1 + r.Int64N(5000), JobID(i)}
-			l.insert(&Job{JobPos: p})
-			k, _ := slices.BinarySearchFunc(want, p, compareJobs)
-			want = slices.Insert(want, k, p)
-		}
-		for _, from := range []int{-1, 0, len(want) / 2, len(want) - 1} {
-			var after JobPos
-			if from >= 0 {
-				after = want[from]
-			}
-			got := []JobPos{}
-			l.from(after, func(j *Job) bool { got = append(got, j.JobPos); return true })
-			if !slices.Equal(got, want[from+1:]) {
-				t.Fatalf("after %s: %d jobs, want %d", after, len(got), len(want)-from-1)
-			}
-		}
-	})
-}
 
 // TestFireSharesTheBody checks that a job's large body is stored once, however often and to however
 // many queues the job fires, and that the body is deleted with its last reference.
