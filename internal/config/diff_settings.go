@@ -196,18 +196,18 @@ func (all settingGroups) addPolicies(set *policy.Set) {
 	if set.Default != nil {
 		entries = append(slices.Clip(entries), *set.Default)
 	}
-	entryValues := func(e policy.Entry) valueMap {
-		v, h := valuesOf(e.Policy), e.Interceptor
+	plain := entryDefaults()
+	withInterceptor := func(v valueMap, h policy.Interceptor) valueMap {
 		v["forceDeliveryMode"], v["forceExpiration"] = format(reflect.ValueOf(h.ForcePersistent)), format(reflect.ValueOf(h.Stamps))
 		return v
 	}
-	defaults := entryValues(policy.Entry{Policy: entryDefaults()})
+	defaults := withInterceptor(valuesOf(plain), policy.Interceptor{})
 	var order entryOrder
 	for _, e := range entries {
 		order.add(kindOf(e.Kind), e.Pattern)
 	}
 	for _, e := range entries {
-		v, kind := entryValues(e), kindOf(e.Kind)
+		v, kind := withInterceptor(changedValuesOf(e.Policy, plain), e.Interceptor), kindOf(e.Kind)
 		v["overrides"] = order.overriddenBy(kind, e.Pattern)
 		all.set(partPolicies, entryName("policyEntry", kind, e.Pattern), Immediately, v, defaults)
 	}
@@ -258,16 +258,26 @@ func (all settingGroups) addVirtual(v *policy.Virtual) {
 
 // valuesOf returns the exported fields of a struct and of its nested structs, except for
 // locations in the file and the fields whose paths are in omit.
-func valuesOf(s any, omit ...string) valueMap {
+func valuesOf(s any, omit ...string) valueMap { return changedValuesOf(s, nil, omit...) }
+
+// changedValuesOf is valuesOf, but may leave out the fields that are equal in base. base has the type of s, or is nil.
+// A file can have thousands of policies, each of which sets few of their many fields.
+func changedValuesOf(s, base any, omit ...string) valueMap {
 	all, root := valueMap{}, reflect.ValueOf(s)
-	var walk func(v reflect.Value, prefix string)
-	walk = func(v reflect.Value, prefix string) {
+	var walk func(v, base reflect.Value, prefix string)
+	walk = func(v, base reflect.Value, prefix string) {
 		for i := range v.NumField() {
+			var usual reflect.Value
+			if base.IsValid() {
+				if usual = base.Field(i); usual.Comparable() && usual.Equal(v.Field(i)) {
+					continue
+				}
+			}
 			f := v.Type().Field(i)
 			switch path := prefix + f.Name; {
 			case !isSetting(f) || slices.Contains(omit, path):
 			case f.Type.Kind() == reflect.Struct:
-				walk(v.Field(i), path+".")
+				walk(v.Field(i), usual, path+".")
 			default:
 				one := format(v.Field(i))
 				one.secret = one.secret || isSecret(f)
@@ -275,7 +285,7 @@ func valuesOf(s any, omit ...string) valueMap {
 			}
 		}
 	}
-	walk(root, "")
+	walk(root, reflect.ValueOf(base), "")
 	return all
 }
 
