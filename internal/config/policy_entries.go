@@ -18,8 +18,7 @@ var defaultEntries = map[string]string{
 	pathDefaultPermission: pathPermission,
 }
 
-// maxPolicies limits the number of entries, because each new destination is matched against all of
-// them.
+// maxPolicies limits the number of entries, because each takes memory and time in every reload.
 const maxPolicies = 10_000
 
 // entryLines lists the patterns of the entries that were read, with the lines of their elements.

@@ -372,11 +372,7 @@ func (a *advisor) forward(e *Event, topic message.Destination) (kept bool) {
 	}
 	m := a.message(e, topic)
 	var targets []message.Destination
-	for i := range rules.composites {
-		c := &rules.composites[i]
-		if !c.Covers(topic) {
-			continue
-		}
+	for c := range rules.compositesOf(topic) {
 		kept = kept || c.keeps(m)
 		for k, f := range c.Forward {
 			if selects(c.filters[k], m) && !slices.Contains(targets, f.Destination) {

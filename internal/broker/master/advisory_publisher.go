@@ -201,7 +201,7 @@ func (a *advisor) subscribers(to message.Destination) (*topic, []*source) {
 		return t, nil
 	}
 	var watchers []*source
-	for s := range reg.watchers.candidates(to.Name) {
+	for _, s := range reg.watchers.Overlapping(to.Name) {
 		if s.watching(to) {
 			watchers = append(watchers, s.live)
 		}

@@ -2,7 +2,6 @@ package master
 
 import (
 	"cmp"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -204,7 +203,9 @@ func (c *localConn) QueuesWith(prefix string) (all []string) {
 	reg := &c.master.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	all = slices.AppendSeq(all, reg.queueNames.withPrefix(prefix))
+	for name := range reg.queueNames.WithPrefix(prefix) {
+		all = append(all, name)
+	}
 	return all
 }
 

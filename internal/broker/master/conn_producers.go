@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // maxProducers limits the implicit producers of a connection, for protocols that do not announce
@@ -185,12 +186,10 @@ func (s *subscription) consumersIn(all []*counters) (n int) {
 func (d *registry) topicsMatching(pattern string) (all []*topic) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	if hasWildcard(pattern) {
-		for name := range d.topicNames.matching(pattern) {
-			all = append(all, d.topics[name])
+	for name, t := range d.topicNames.Reached(pattern) {
+		if wildcard.Match(pattern, name) {
+			all = append(all, t)
 		}
-	} else if t := d.topics[pattern]; t != nil {
-		all = append(all, t)
 	}
 	return all
 }
@@ -215,8 +214,8 @@ func (d *registry) countDurable(b *mailbox, n int64) {
 	}
 	seen := map[*topic]bool{}
 	for pattern := range strings.SplitSeq(b.matchedTopics(), ",") {
-		for name := range d.topicNames.overlapping(pattern) {
-			if t := d.topics[name]; t.durables.Load() != 0 && !seen[t] {
+		for _, t := range d.topicNames.Reached(pattern) {
+			if t.durables.Load() != 0 && !seen[t] {
 				seen[t] = true
 				t.durables.Add(n)
 			}

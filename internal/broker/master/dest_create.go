@@ -236,17 +236,21 @@ func (reg *registry) createdQueue(d message.Destination, id store.QueueID, taken
 }
 
 // A quota counts the destinations that match a policy with MaxDestinations.
-type quota struct {
-	entry          *policy.Entry
-	queues, topics int
+type quota struct{ queues, topics int }
+
+// of returns the count for the kind of d.
+func (q *quota) of(d message.Destination) *int {
+	if d.Kind.IsTopic() {
+		return &q.topics
+	}
+	return &q.queues
 }
 
 // quotasOf returns a quota for each policy that has MaxDestinations.
-func quotasOf(ps *policy.Set) []quota {
-	var all []quota
+func quotasOf(ps *policy.Set) (all map[*policy.Entry]*quota) {
 	add := func(e *policy.Entry) {
 		if e != nil && e.Policy.MaxDestinations > 0 {
-			all = append(all, quota{entry: e})
+			put(&all, e, new(quota))
 		}
 	}
 	add(ps.Default)
@@ -259,14 +263,18 @@ func quotasOf(ps *policy.Set) []quota {
 // count updates the quotas for a destination that was added (n is 1) or removed
 // (n is -1). The lock is held.
 func (reg *registry) count(to message.Destination, n int) {
-	for i := range reg.quotas {
-		switch q := &reg.quotas[i]; {
-		case !q.entry.Matches(to) || broker.IsAdvisory(to):
-		case to.Kind.IsTopic():
-			q.topics += n
-		default:
-			q.queues += n
+	if len(reg.quotas) == 0 || broker.IsAdvisory(to) {
+		return
+	}
+	add := func(e *policy.Entry) {
+		if q := reg.quotas[e]; q != nil && e.Matches(to) {
+			*q.of(to) += n
 		}
+	}
+	ps := &reg.master.rules().Policies
+	add(ps.Default)
+	for e := range ps.Candidates(to.Name) {
+		add(e)
 	}
 }
 
@@ -277,15 +285,9 @@ func (reg *registry) mayAdd(op string, d message.Destination) error {
 		return nil
 	}
 	e := reg.master.rules().Policies.EntryFor(d)
-	for _, q := range reg.quotas {
-		n := q.queues
-		if d.Kind.IsTopic() {
-			n = q.topics
-		}
-		if q.entry == e && n >= e.Policy.MaxDestinations {
-			return broker.Errorf(broker.KindResourceLimit, op, "cannot create %s: maxDestinations of the policy for %q is %d, and %d exist",
-				d, e.EffectivePattern(), e.Policy.MaxDestinations, n)
-		}
+	if q := reg.quotas[e]; q != nil && *q.of(d) >= e.Policy.MaxDestinations {
+		return broker.Errorf(broker.KindResourceLimit, op, "cannot create %s: maxDestinations of the policy for %q is %d, and %d exist",
+			d, e.EffectivePattern(), e.Policy.MaxDestinations, *q.of(d))
 	}
 	return nil
 }

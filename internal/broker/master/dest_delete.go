@@ -129,18 +129,18 @@ func (b *mailbox) closeIntake(then func(store.Outcome, error)) func(store.Outcom
 
 // isSubscribed reports whether a subscription names the topic. The lock is held.
 func (reg *registry) isSubscribed(t *topic) bool {
-	return t.subscribers.Load() != nil || !reg.durables[t.dest.Name].empty()
+	return t.subscribers.Load() != nil || reg.namedByDurables[t.dest.Name] > 0
 }
 
 // removeTopicLocked removes an unused topic from the registry. The lock is held.
 func (reg *registry) removeTopicLocked(t *topic) {
 	t.setRetroactive(nil)
 	delete(reg.topics, t.dest.Name)
-	reg.topicNames.remove(t.dest.Name)
+	reg.topicNames.Delete(t.dest.Name, 0)
 	reg.resources.release(&t.charge)
 	reg.stored.remove(t.dest.Name)
 	reg.count(t.dest, -1)
-	reg.generation.Add(1)
+	reg.invalidateRoutes(t.dest)
 	reg.master.observe(Event{Kind: DestinationRemoved, Destination: t.dest})
 }
 

@@ -174,7 +174,7 @@ func (gc *collector) collectQueue(b *mailbox) {
 		ms.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(b.policy())))
 		reg.mu.Lock()
 		delete(reg.collecting, name)
-		reg.generation.Add(1)
+		reg.invalidateRoutesTo(b)
 		reg.mu.Unlock()
 		b.unregister(name)
 	})

@@ -1,12 +1,12 @@
 package master
 
 import (
-	"cmp"
 	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -25,33 +25,31 @@ type registry struct {
 
 	seed maphash.Seed
 
-	// generation is incremented when a change of the queues, durable subscriptions or topics
-	// invalidates the cached routes.
+	// generation counts the changes of the queues, durable subscriptions, topics and rules; see invalidateRoutes.
 	generation atomic.Uint64
 	epoch      atomic.Pointer[routeEpoch]
 
-	mu               sync.RWMutex
-	queues           map[string]*mailbox
-	topics           map[string]*topic
-	temps            map[message.Destination]any // *mailbox or *topic
-	subs             map[subscriber]*mailbox
-	clients          map[string][]*mailbox   // the mailboxes of subs, by client id
-	durables         map[string]*durableList // by topic
-	countsDurables   atomic.Bool             // topic.durableCount has been called
-	patterns         map[string]*durableList // durable subscriptions with wildcards, by the literal prefix of the pattern; see wildcard.Prefix
-	backfilling      []*mailbox              // the mailboxes of subs with a running backfill
-	quotas           []quota
-	watchers         watchers
-	pinned           map[*subscription]struct{} // see pinNames
-	queueNames       nameIndex
-	topicNames       nameIndex
-	eviction         topicEviction
-	creating         map[string]chan struct{}      // queues that are being created; the channel is closed when the attempt ends
-	collecting       map[string]*mailbox           // queues that collectQueue has taken out of queues, and may restore
-	resent           map[string][]*message.Message // non-persistent messages that wait for such a queue; see resend
-	routes           map[message.Destination]*route
-	routesGeneration uint64 // generation of the cached routes
-	routesWeight     int    // total weight of the cached routes
+	mu              sync.RWMutex
+	queues          map[string]*mailbox
+	topics          map[string]*topic
+	temps           map[message.Destination]any // *mailbox or *topic
+	subs            map[subscriber]*mailbox
+	clients         map[string][]*mailbox    // the mailboxes of subs, by client id
+	durables        wildcard.Index[*mailbox] // the mailboxes of subs, by their matchedTopics
+	namedByDurables map[string]int           // for each topic, the durable subscriptions to only that name
+	countsDurables  atomic.Bool              // topic.durableCount has been called
+	backfilling     []*mailbox               // the mailboxes of subs with a running backfill
+	quotas          map[*policy.Entry]*quota
+	watchers        watchers
+	pinned          map[*subscription]struct{} // see pinNames
+	queueNames      wildcard.Index[*mailbox]
+	unconverted     wildcard.Index[*mailbox] // the queues with a path separator in their names
+	topicNames      wildcard.Index[*topic]
+	eviction        topicEviction
+	creating        map[string]chan struct{}      // queues that are being created; the channel is closed when the attempt ends
+	collecting      map[string]*mailbox           // queues that collectQueue has taken out of queues, and may restore
+	resent          map[string][]*message.Message // non-persistent messages that wait for such a queue; see resend
+	routes          routeCache
 
 	listing       atomic.Pointer[listing] // cached result of the last listing
 	topicsCreated atomic.Uint64           // counts the topics created, because creating a topic does not increment generation
@@ -71,11 +69,11 @@ func (reg *registry) load() {
 	}
 	reg.queues, reg.topics = map[string]*mailbox{}, map[string]*topic{}
 	reg.temps, reg.subs, reg.clients = map[message.Destination]any{}, map[subscriber]*mailbox{}, map[string][]*mailbox{}
-	reg.durables, reg.patterns, reg.watchers = map[string]*durableList{}, map[string]*durableList{}, watchers{}
+	reg.namedByDurables = map[string]int{}
 	reg.pinned = map[*subscription]struct{}{}
 	reg.resources.init(ms.cfg.Limits.Quotas)
 	reg.quotas = quotasOf(&ms.rules().Policies)
-	reg.creating, reg.routes = map[string]chan struct{}{}, map[message.Destination]*route{}
+	reg.creating = map[string]chan struct{}{}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	for _, q := range ms.cfg.Store.Queues() {
@@ -87,9 +85,7 @@ func (reg *registry) load() {
 			b := reg.newMailbox(message.Destination{Kind: message.Queue, Name: q.Name}, q.ID, nil)
 			b.recoverFrom(q)
 			b.charge = reg.resources.force(destinationCharge("", b.dest))
-			reg.queues[q.Name] = b
-			reg.queueNames.add(q.Name)
-			reg.count(b.dest, 1)
+			reg.indexQueue(b)
 		case store.KindSubscription:
 			if q.Subscription != nil && *q.Subscription == retainedSubscription {
 				ms.retained.attach(q.ID)
@@ -158,11 +154,9 @@ func (reg *registry) addDurable(id store.QueueID, name string, sub *store.Subscr
 		b.aliased = topics
 	}
 	reg.countDurable(b, 1)
-	all, key := reg.durableListOf(b)
-	if all[key] == nil {
-		all[key] = &durableList{}
-	}
-	if all[key].add(b); !b.wildcard {
+	reg.durables.AddList(b.matchedTopics(), uint64(id), b)
+	if !b.wildcard {
+		reg.namedByDurables[sub.Topic]++
 		reg.warnIfUnconverted(b)
 		t := reg.topics[b.dest.Name]
 		if t == nil {
@@ -173,7 +167,7 @@ func (reg *registry) addDurable(id store.QueueID, name string, sub *store.Subscr
 		}
 		b.topicLedger = &t.ledger
 	}
-	reg.generation.Add(1)
+	reg.invalidateRoutesTo(b)
 	return b
 }
 
@@ -193,28 +187,16 @@ func (reg *registry) removeDurable(b *mailbox) {
 	b.removed.Store(true)
 	reg.resources.release(&b.charge)
 	reg.countDurable(b, -1)
-	all, at := reg.durableListOf(b)
-	if list := all[at]; list != nil {
-		if list.remove(); list.empty() {
-			delete(all, at)
+	reg.durables.DeleteList(b.matchedTopics(), uint64(b.id))
+	if topic := b.durable.Topic; !b.wildcard {
+		if reg.namedByDurables[topic]--; reg.namedByDurables[topic] == 0 {
+			delete(reg.namedByDurables, topic)
 		}
 	}
-	reg.generation.Add(1)
+	reg.invalidateRoutesTo(b)
 }
 
-// durableListOf returns the map and the key under which a durable subscription is listed. The lock
-// is held.
-func (reg *registry) durableListOf(b *mailbox) (all map[string]*durableList, key string) {
-	switch {
-	case !b.wildcard:
-		return reg.durables, b.durable.Topic
-	case b.dest.Composite(), b.aliased != "":
-		return reg.patterns, ""
-	}
-	return reg.patterns, wildcard.Prefix(b.durable.Topic)
-}
-
-// durablesOf returns the durable subscriptions that match a topic, by name or by wildcard.
+// durablesOf returns the durable subscriptions that match a topic, by name or by wildcard, the oldest first.
 func (reg *registry) durablesOf(topic string) []*mailbox {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
@@ -223,25 +205,7 @@ func (reg *registry) durablesOf(topic string) []*mailbox {
 
 // durablesLocked is like durablesOf, but includes those with a running backfill. The lock is held.
 func (reg *registry) durablesLocked(topic string) []*mailbox {
-	if hasWildcard(topic) {
-		return reg.overlappingDurables(topic)
-	}
-	var all []*mailbox
-	if l := reg.durables[topic]; l != nil && l.removed == 0 {
-		all = slices.Clip(l.boxes)
-	} else if l != nil {
-		all = l.present(nil, nil)
-	}
-	follows := func(b *mailbox) bool { return b.subscribesTo(topic) }
-	for i := 0; i <= len(topic); i++ { // try each literal prefix that a matching pattern can have
-		if i > 0 && i < len(topic) && topic[i] != '.' {
-			continue
-		}
-		if l := reg.patterns[topic[:i]]; l != nil {
-			all = l.present(all, follows)
-		}
-	}
-	return all
+	return slices.DeleteFunc(reg.durables.Overlapping(topic), func(b *mailbox) bool { return !b.subscribesTo(topic) })
 }
 
 // subscribesTo reports whether a durable subscription matches a topic. The subscription may have a
@@ -276,14 +240,21 @@ func (reg *registry) has(to message.Destination) bool {
 // held.
 func (reg *registry) addQueue(b *mailbox) {
 	reg.postResent(b)
-	reg.queues[b.dest.Name] = b
-	reg.queueNames.add(b.dest.Name)
-	reg.count(b.dest, 1)
-	reg.generation.Add(1)
-	byAge := func(x, y *subscription) int { return cmp.Compare(x.serial, y.serial) } // the oldest exclusive consumer is served
-	for _, s := range slices.SortedFunc(reg.watchers.candidates(b.dest.Name), byAge) {
+	reg.indexQueue(b)
+	reg.invalidateRoutesTo(b)
+	for _, s := range reg.watchers.Overlapping(b.dest.Name) { // by age, because the oldest exclusive consumer is served
 		s.queueCreated(b)
 	}
+}
+
+func (reg *registry) indexQueue(b *mailbox) {
+	name := b.dest.Name
+	reg.queues[name] = b
+	reg.queueNames.Add(name, 0, b)
+	if reg.master.separators.unconverted(name) {
+		reg.unconverted.Add(name, 0, b)
+	}
+	reg.count(b.dest, 1)
 }
 
 // attachedAtOnce limits the queues that a subscription attaches to while it holds the registry's
@@ -304,7 +275,8 @@ func (reg *registry) attach(s *subscription, boxes []*mailbox) {
 // dropQueue removes a queue from the registry. The lock is held.
 func (reg *registry) dropQueue(b *mailbox) {
 	delete(reg.queues, b.dest.Name)
-	reg.queueNames.remove(b.dest.Name)
+	reg.queueNames.Delete(b.dest.Name, 0)
+	reg.unconverted.Delete(b.dest.Name, 0)
 	reg.count(b.dest, -1)
-	reg.generation.Add(1)
+	reg.invalidateRoutesTo(b)
 }

@@ -36,7 +36,7 @@ func (reg *registry) stores(to message.Destination) bool {
 	if to.Kind == message.Queue {
 		return reg.queues[to.Name] != nil
 	}
-	return !reg.durables[to.Name].empty()
+	return reg.namedByDurables[to.Name] > 0
 }
 
 // warnIfUnconverted logs a queue or a durable subscription to one topic that keeps its name from being converted.

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
@@ -28,8 +27,8 @@ func (dl *deadLetterRouter) canRetry(m *message.Message) bool {
 // A stored dead letter can name those as its origin, if it was a scheduled message that could not be routed.
 func (dl *deadLetterRouter) isTarget(d message.Destination) bool {
 	rt, err := dl.master.router.plannedRoute(d)
-	diverted := slices.ContainsFunc(dl.master.rules().Virtual.Composites, func(c policy.Composite) bool { // not only a part of a wildcard
-		return c.ForwardOnly && c.Covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
+	diverted := dl.master.rules().hasComposite(d, func(c *composite) bool { // not only a part of a wildcard
+		return c.ForwardOnly && wildcard.Includes(c.Destination.Name, d.Name)
 	})
 	keeps := func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }
 	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, keeps))

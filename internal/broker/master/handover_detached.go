@@ -252,12 +252,11 @@ func (s *subscription) inheritLocked(old *subscription, paused bool) bool {
 	}
 	s.setTopics(old.topics)
 	old.setTopics(nil)
-	watchers := s.conn.master.registry.watchers
+	watchers := &s.conn.master.registry.watchers
 	watchers.remove(old)
+	watchers.remove(s)
 	s.pattern = slices.DeleteFunc(slices.Clone(old.pattern), func(d message.Destination) bool { return !d.Kind.IsTopic() })
-	if len(s.pattern) > 0 {
-		watchers.add(s)
-	}
+	watchers.add(s)
 	old.live = nil
 	return true
 }

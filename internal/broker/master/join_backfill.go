@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
-	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -48,10 +47,8 @@ type backfill struct {
 
 // mayRecover reports whether a new durable subscription may be owed earlier messages. It does not block.
 func (s *subscription) mayRecover() bool {
-	recovers := func(p *policy.Policy) bool {
-		return p.Recovery != policy.RecoverNothing && (s.spec.Retroactive || p.AlwaysRetroactive)
-	}
-	return s.spec.Backfill || s.mayWantRetained() || s.conn.master.rules().Policies.Any(recovers)
+	rules := s.conn.master.rules()
+	return s.spec.Backfill || s.mayWantRetained() || rules.recovers && s.spec.Retroactive || rules.alwaysRecovers
 }
 
 func newBackfill(s *subscription) *backfill {
@@ -87,7 +84,7 @@ func (f *backfill) sources() (all []*mailbox) {
 	}
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	for _, b := range reg.subs {
+	for _, b := range reg.durables.Overlapping(box.matchedTopics()) {
 		if b != box && (b.wildcard || box.subscribesTo(b.dest.Name)) {
 			all = append(all, b)
 		}
@@ -333,7 +330,7 @@ func (d *registry) endBackfill(box *mailbox) {
 	defer d.mu.Unlock()
 	if i := slices.Index(d.backfilling, box); i >= 0 {
 		d.backfilling = slices.Delete(d.backfilling, i, i+1)
-		d.generation.Add(1)
+		d.invalidateRoutesTo(box)
 	}
 }
 

@@ -69,8 +69,7 @@ func (s *subscription) recoverWildcards(t *topic) {
 		return
 	}
 	reg := &t.master.registry
-	for name := range reg.topicNames.overlapping(t.dest.Name) {
-		w := reg.topics[name]
+	for name, w := range reg.topicNames.Reached(t.dest.Name) {
 		v := w.retroactive.Load()
 		if v == nil || w == t {
 			continue
@@ -117,10 +116,11 @@ func (d *registry) recovering(names []message.Destination) []*topic {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	var found []*topic
+	seen := map[*topic]bool{}
 	for _, p := range names {
-		for name := range d.topicNames.overlapping(p.Name) {
-			if t := d.topics[name]; t.retroactive.Load() != nil && !broker.IsAdvisory(p) && !slices.Contains(found, t) {
-				found = append(found, t)
+		for _, t := range d.topicNames.Reached(p.Name) {
+			if t.retroactive.Load() != nil && !broker.IsAdvisory(p) && !seen[t] {
+				found, seen[t] = append(found, t), true
 			}
 		}
 	}

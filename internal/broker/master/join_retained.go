@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -53,7 +52,7 @@ func (s *subscription) mayWantRetained() bool {
 	if s.spec.Resumed || !s.isApplication() || s.conn.usesSessions() {
 		return false
 	}
-	return s.spec.Retroactive || s.conn.master.rules().Policies.Any(func(p *policy.Policy) bool { return p.AlwaysRetroactive })
+	return s.spec.Retroactive || s.conn.master.rules().alwaysRetroactive
 }
 
 // wantsRetained is mayWantRetained, and waits for the index of retained messages if they are needed.

@@ -118,12 +118,7 @@ func (reg *registry) chargeDestination(op string, d message.Destination, by crea
 
 // watched reports whether a subscription with wildcards would receive from a destination. The lock is held.
 func (reg *registry) watched(to message.Destination) bool {
-	for s := range reg.watchers.candidates(to.Name) {
-		if s.watching(to) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(reg.watchers.Overlapping(to.Name), func(s *subscription) bool { return s.watching(to) })
 }
 
 func durableCharge(user string, sub *store.Subscription, sel *selector.Selector) charge {

@@ -3,9 +3,7 @@ package master
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -299,8 +296,8 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 				want[resDestination]--
 			}
 		}
-		if rs := &reg.resources; rs.used != want || rs.matches.Load() != 0 || len(reg.watchers) != 0 {
-			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(reg.watchers), want)
+		if rs := &reg.resources; rs.used != want || rs.matches.Load() != 0 || !reg.watchers.Empty() {
+			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(reg.watchers.Overlapping(">")), want)
 		}
 		bytes := 0
 		for _, b := range reg.queues {
@@ -570,47 +567,6 @@ func TestEvictionLosesNoMessage(t *testing.T) {
 			t.Fatalf("got %q after %v", bodyOf(d), next)
 		}
 		next[n]++
-	}
-}
-
-func TestNameIndexAgreesWithMatch(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
-	name := func(elements ...string) string {
-		parts := make([]string, 1+rnd.IntN(5))
-		for i := range parts {
-			parts[i] = elements[rnd.IntN(len(elements))]
-		}
-		return strings.Join(parts, ".")
-	}
-	var index nameIndex
-	names := map[string]bool{}
-	for step := range 20_000 {
-		if n := name("a", "a-", "ab", "b", ""); rnd.IntN(20_000) > step {
-			index.add(n)
-			names[n] = true
-		} else {
-			index.remove(n)
-			delete(names, n)
-		}
-		if step%50 != 0 {
-			continue
-		}
-		s := &subscription{pattern: []message.Destination{topicNamed(name("a", "b", "", "*", ">"))}}
-		w, pattern := watchers{}, s.pattern[0].Name
-		w.add(s)
-		var want []string
-		for n := range names {
-			if wildcard.Match(pattern, n) {
-				want = append(want, n)
-				if got := len(slices.Collect(w.candidates(n))); got != 1 {
-					t.Fatalf("%q is a candidate for %q %d times", pattern, n, got)
-				}
-			}
-		}
-		slices.Sort(want)
-		if got := slices.Collect(index.matching(pattern)); !slices.Equal(got, want) {
-			t.Fatalf("%q matches %q, want %q", pattern, got, want)
-		}
 	}
 }
 

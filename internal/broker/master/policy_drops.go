@@ -20,6 +20,7 @@ func (b *Broker) ReloadDrops(next policy.Set, hasBin bool) ([]string, error) {
 	if ms == nil {
 		return nil, broker.NotServing()
 	}
+	next = next.Indexed()
 	var lines []string
 	for _, box := range ms.registry.boxes() {
 		prepared := box.intake.prepared.Load().orZero() // first, so that a concurrent commit cannot hide them
@@ -43,6 +44,7 @@ func (b *Broker) ReloadDrops(next policy.Set, hasBin bool) ([]string, error) {
 
 // StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
 func StoredDrops(queues []store.QueueInfo, old, next policy.Set, hasBin bool) (lines []string) {
+	old, next = old.Indexed(), next.Indexed()
 	for _, q := range queues {
 		if s := q.Subscription; s != nil && (*s == retainedSubscription || isHandoverQueue(&q)) {
 			continue
@@ -127,6 +129,7 @@ func (b *Broker) HoldsDeadLetters() bool {
 // HasFull reports whether one of the queues may lack the space for a message of another, or has an
 // excess that it could not drop yet.
 func HasFull(ps *policy.Set, queues []store.QueueInfo) bool {
+	ps = new(ps.Indexed())
 	waiting := volume{messages: 1}
 	for i := range queues {
 		waiting.bytes = max(waiting.bytes, int64(queues[i].Bytes)) // no message is larger than its backlog
@@ -143,6 +146,7 @@ func HasFull(ps *policy.Set, queues []store.QueueInfo) bool {
 // DiscardsAs reports whether other has the dead letter strategies and dropOldest limits of ps, and accepts
 // messages as large. It compares the queues and the patterns of both.
 func DiscardsAs(ps, other *policy.Set, queues []store.QueueInfo) bool {
+	ps, other = new(ps.Indexed()), new(other.Indexed())
 	all := []message.Destination{{Kind: message.Queue}, {Kind: message.Topic}} // for the default entries
 	for _, e := range slices.Concat(ps.Entries, other.Entries) {
 		all = append(all, message.Destination{Kind: cmp.Or(e.Kind, message.Queue), Name: e.Pattern})

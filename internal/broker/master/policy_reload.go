@@ -167,7 +167,7 @@ func (rl *reloader) install(next *ruleSet) error {
 		return err
 	}
 	old := rl.master.ruleSet.Swap(next)
-	reg.generation.Add(1)
+	reg.invalidateRoutes(message.Destination{})
 	if reg.quotas = quotasOf(&next.Policies); len(reg.quotas) > 0 {
 		for _, b := range reg.queues {
 			reg.count(b.dest, 1)
@@ -176,7 +176,7 @@ func (rl *reloader) install(next *ruleSet) error {
 			reg.count(t.dest, 1)
 		}
 	}
-	if old.Policies.Recovers() || next.Policies.Recovers() {
+	if old.recovers || next.recovers {
 		for _, t := range reg.topics {
 			t.resizeRetroactive()
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // Rules are the settings of Config that Broker.Reload can change.
@@ -26,6 +27,17 @@ type ruleSet struct {
 	stamped    bool         // master.stamp may change messages
 	uniform    *boundPolicy // set if all destinations have the same policy
 
+	readdresses bool // see keepsHeaders
+
+	// The indexes are for wildcard.Candidates.
+	compositesByName, compositesByTarget *wildcard.Index[*composite]
+	virtualByName                        *wildcard.Index[*policy.VirtualTopic]
+
+	// Each of these is set if it holds for some policy.
+	recovers          bool // it keeps messages for retroactive subscriptions
+	alwaysRetroactive bool
+	alwaysRecovers    bool // both
+
 	// declared is closed when the destinations that a reload adds exist. It is nil for the first
 	// ruleSet; see registry.declared.
 	declared chan struct{}
@@ -37,6 +49,14 @@ func newRuleSet(ms *master, rules Rules, serial uint64) (*ruleSet, error) {
 		return nil, err
 	}
 	rs := &ruleSet{Rules: rules, master: ms, serial: serial, composites: composites, stages: rules.Virtual.Stages(), forwarded: forwardedSubjects(&rules.Virtual)}
+	rs.Policies = rs.Policies.Indexed()
+	rs.compositesByName = wildcard.IndexRules(composites, (*composite).name)
+	rs.compositesByTarget = wildcard.IndexRules(composites, func(c *composite) string { return c.targetNames(rules.Virtual.PathSeparators) })
+	rs.virtualByName = wildcard.IndexRules(rules.Virtual.Topics, func(v *policy.VirtualTopic) string { return v.Name })
+	rs.readdresses = readdresses(&rules.Virtual)
+	rs.recovers = rs.Policies.Recovers()
+	rs.alwaysRetroactive = rs.Policies.Any(func(p *policy.Policy) bool { return p.AlwaysRetroactive })
+	rs.alwaysRecovers = rs.Policies.Any(func(p *policy.Policy) bool { return p.AlwaysRetroactive && p.Recovery != policy.RecoverNothing })
 	rs.stamped = ms.cfg.Stamp.On || ms.cfg.Force != AsSent || rs.Policies.Stamps()
 	if rs.Policies.Uniform() {
 		rs.uniform = rs.bind(message.Destination{Kind: message.Queue, Name: "any"})

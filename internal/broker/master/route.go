@@ -13,22 +13,26 @@ import (
 type router struct{ master *master }
 
 // A route lists the targets of the messages that are sent to one destination. It is cached until
-// the registry's generation changes.
+// one of its dependencies changes.
 type route struct {
-	generation uint64
-	rules      *ruleSet // read once, so that a route never mixes the rules from before and after a reload
-	legs       []leg
-	passed     []leg                         // the legs to destinations that only forward
-	toTopics   []leg                         // the legs that end at a topic
-	indirect   map[message.Destination][]leg // the legs that pass a mirror or several rules, by their ends
-	persistent bool                          // the Interceptor of a destination makes messages persistent
+	to             message.Destination
+	id             uint64   // in the routeCache
+	generation     uint64   // of the registry when the planning began
+	consumerQueues []string // the patterns of the queues that virtual topics lead to
+	rules          *ruleSet // read once, so that a route never mixes the rules from before and after a reload
+	legs           []leg
+	passed         []leg                         // the legs to destinations that only forward
+	toTopics       []leg                         // the legs that end at a topic
+	indirect       map[message.Destination][]leg // the legs that pass a mirror or several rules, by their ends
+	persistent     bool                          // the Interceptor of a destination makes messages persistent
 
 	built     bool // the following fields are set
 	stores    bool // some messages can reach a queue or a durable subscription
 	targets   []target
 	topics    []topicTarget
-	postponed []leg      // the legs without a target, because no message has needed their destinations
-	plain     []*mailbox // the mailboxes of targets, if no target has a condition
+	postponed []leg         // the legs without a target, because no message has needed their destinations
+	plain     []*mailbox    // the mailboxes of targets, if no target has a condition
+	selectors selectorIndex // of targets
 }
 
 // A target is a mailbox that receives the messages that satisfy condition.
@@ -91,7 +95,7 @@ func (rt *route) boxesFor(m *message.Message, from *localConn) (boxes []*mailbox
 	if rt.plain != nil {
 		return rt.plain
 	}
-	for _, l := range rt.targets {
+	for _, l := range rt.candidatesFor(m) {
 		if l.condition == nil || l.condition(m, from) {
 			boxes = append(boxes, l.box)
 		}
@@ -215,50 +219,6 @@ func (r *router) routeFor(ctx context.Context, op string, d message.Destination,
 			rt.plain[i] = l.box
 		}
 	}
-	reg.cacheRoute(d, rt)
+	reg.cacheRoute(rt)
 	return rt, nil
-}
-
-// cachedRoute returns the route of a destination, or nil if the cache has no current one.
-func (d *registry) cachedRoute(to message.Destination) *route {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if rt := d.routes[to]; rt != nil && rt.generation == d.generation.Load() {
-		return rt
-	}
-	return nil
-}
-
-// maxRoutes limits the total weight of the cached routes. The limit is needed because a client can
-// combine a few queues into any number of comma-separated names, each with its own route.
-const maxRoutes = 50000
-
-// weight returns the size of a route in the cache: one for the route, one for each target, and one
-// for each 64 bytes of the destination name. The targets count for at most a quarter of the cache, so
-// that a wide fan-out and the other routes do not keep evicting each other.
-func (rt *route) weight(to message.Destination) int {
-	return 1 + min(max(len(rt.legs)+len(rt.passed), len(rt.targets)+len(rt.topics)), maxRoutes/4) + len(to.Name)/64
-}
-
-// cacheRoute adds a route to the cache. The cache is cleared when the first route of a new
-// generation is added, and when it is full.
-func (d *registry) cacheRoute(to message.Destination, rt *route) {
-	if slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTemp() }) {
-		return // deleting a temporary destination does not change the generation
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if rt.generation < d.routesGeneration {
-		return
-	}
-	n := rt.weight(to)
-	if rt.generation > d.routesGeneration || d.routesWeight+n > maxRoutes {
-		d.routesGeneration, d.routesWeight = rt.generation, 0
-		clear(d.routes)
-	}
-	if old := d.routes[to]; old != nil {
-		n -= old.weight(to)
-	}
-	d.routesWeight += n
-	d.routes[to] = rt
 }

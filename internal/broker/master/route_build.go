@@ -249,9 +249,9 @@ func (l leg) next(to message.Destination, c condition) leg {
 // of that queue would lead there again.
 func (l *leg) collectsMirrors() bool { return l.mirrored && l.matched != "" }
 
-// passes reports whether a composite destination applies to the messages of l.
+// passes reports whether a composite destination that covers the destination of l applies to its messages.
 func (l *leg) passes(c *composite) bool {
-	return c.Covers(l.to) && (l.matched == "" || reaches(c.Destination.Name, l.matched))
+	return l.matched == "" || reaches(c.Destination.Name, l.matched)
 }
 
 // hasServed reports whether l has passed a virtual topic that feeds the named queue.
@@ -287,6 +287,7 @@ type planner struct {
 	passed   []leg                        // see route.passed
 	listed   map[message.Destination]bool // the names in the producer's list
 	virtual  []*policy.VirtualTopic       // the virtual topics that were applied
+	queues   []string                     // see route.consumerQueues
 	path     []message.Destination        // the chain from the first destination to the current one
 	done     map[message.Destination]bool // destinations whose rules were applied; true if without a condition
 	revisits int
@@ -371,8 +372,7 @@ func (p *planner) endsAt(l *leg) bool {
 // apply applies each matching rule of a stage by itself. A message passes the stage if no rule
 // matches, or if one of them keeps it. apply restricts l to those messages.
 func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
-	v := &p.rules.Virtual
-	for _, m := range v.Mirrors() {
+	for _, m := range p.rules.Virtual.Mirrors() {
 		if !m.Covers(l.to) || m.Stage != stage || l.collectsMirrors() {
 			continue
 		}
@@ -390,8 +390,7 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 	}
 	matched := false
 	var kept []condition
-	for i := range p.rules.composites {
-		c := &p.rules.composites[i]
+	for c := range p.rules.compositesOf(l.to) {
 		if c.Stage != stage || !l.passes(c) {
 			continue
 		}
@@ -410,8 +409,8 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 			kept = append(kept, nil)
 		}
 	}
-	for i := range v.Topics {
-		if t := &v.Topics[i]; t.Stage == stage && t.Covers(l.to) {
+	for t := range p.rules.virtualTopicsOf(l.to) {
+		if t.Stage == stage {
 			p.copyToQueues(t, *l)
 			kept = append(kept, nil)
 		}
@@ -429,7 +428,7 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 // copyToQueues follows a virtual topic to its consumer queues.
 func (p *planner) copyToQueues(v *policy.VirtualTopic, topic leg) {
 	ms, queues := p.rules.master, v.QueuesOf(topic.to.Name)
-	p.virtual = append(p.virtual, v)
+	p.virtual, p.queues = append(p.virtual, v), append(p.queues, queues)
 	if v.Local {
 		topic.condition = both(topic.condition, local)
 	}
@@ -472,10 +471,10 @@ func (p *planner) copyToQueues(v *policy.VirtualTopic, topic leg) {
 // planRoute returns a route that has legs, but no targets yet.
 func (r *router) planRoute(op string, d message.Destination) (*route, []*policy.VirtualTopic, error) {
 	// The generation is read first, so that a change during the build invalidates the route.
-	rt := &route{generation: r.master.registry.generation.Load(), rules: r.master.rules()}
+	rt := &route{to: d, generation: r.master.registry.generation.Load(), rules: r.master.rules()}
 	p := planner{rules: rt.rules, op: op}
 	err := p.follow(leg{to: d})
-	rt.legs, rt.passed = p.legs, p.passed
+	rt.legs, rt.passed, rt.consumerQueues = p.legs, p.passed, p.queues
 	for _, l := range rt.legs {
 		rt.persistent = rt.persistent || rt.rules.forcesPersistent(l.to)
 		if l.to.Kind == message.Topic {
@@ -502,7 +501,7 @@ func (r *router) plannedRoute(d message.Destination) (*route, error) {
 	}
 	rt, _, err := r.planRoute("send", d)
 	if err == nil {
-		r.master.registry.cacheRoute(d, rt)
+		r.master.registry.cacheRoute(rt)
 	}
 	return rt, err
 }
@@ -522,8 +521,8 @@ func (r *router) copyIn(d message.Destination, m *message.Message) *message.Mess
 // addressed is copyIn. For a client, it also applies VirtualTopic.Original, and reports whether
 // the headers of the result are final.
 func (r *router) addressed(d message.Destination, m *message.Message, client bool) (_ *message.Message, asSent bool) {
-	sent, v := m.Destination, &r.master.rules().Virtual
-	if sent == d || keepsHeaders(v, m) {
+	sent := m.Destination
+	if sent == d || r.master.rules().keepsHeaders(m) {
 		return m, false
 	}
 	rt, err := r.plannedRoute(sent)
@@ -548,14 +547,14 @@ func (r *router) addressed(d message.Destination, m *message.Message, client boo
 }
 
 // keepsHeaders reports whether addressed leaves every copy of m unchanged, so that it needs no route.
-func keepsHeaders(v *policy.Virtual, m *message.Message) bool {
-	if len(v.Composites) > 0 || v.Mirror != nil {
-		return false
-	}
-	if m.Destination.Composite() || !m.Original.IsZero() {
-		return false
-	}
-	return !slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return !t.Original })
+func (rs *ruleSet) keepsHeaders(m *message.Message) bool {
+	return !rs.readdresses && !m.Destination.Composite() && m.Original.IsZero()
+}
+
+// readdresses reports whether some rule gives the copies of a message their own headers.
+func readdresses(v *policy.Virtual) bool {
+	namesTopic := func(t policy.VirtualTopic) bool { return !t.Original }
+	return len(v.Composites) > 0 || v.Mirror != nil || slices.ContainsFunc(v.Topics, namesTopic)
 }
 
 // asDelivered returns m with the headers that an application sees in its copy in d.

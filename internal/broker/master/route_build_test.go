@@ -13,26 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/security/access"
 )
 
-func TestOverlappingNames(t *testing.T) {
-	names := []string{"a", "ab", "*", ">"}
-	for i := 0; len(names) < 50; i++ {
-		if name := names[i]; name[len(name)-1] != '>' {
-			names = append(names, name+".a", name+".ab", name+".*", name+".>")
-		}
-	}
-	var index nameIndex
-	for _, name := range names {
-		index.add(name)
-	}
-	slices.Sort(names)
-	for _, pattern := range names {
-		want := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !reaches(pattern, name) })
-		if got := slices.Sorted(index.overlapping(pattern)); !slices.Equal(got, want) {
-			t.Errorf("%s reaches %v, want %v", pattern, got, want)
-		}
-	}
-}
-
 // The permission for one name is not enough to write to a wildcard, or to read its queue.
 func TestWildcardNameNeedsPermissionForAllMatches(t *testing.T) {
 	r := newRig(t, func(c *Config) {

@@ -276,7 +276,11 @@ func (rs *ruleSet) directSources(of message.Destination, takes func(target messa
 			return d.Kind == message.Queue && (v.Feeds(d.Name) || wildcard.Overlap(d.Name, v.Prefix+v.Name+v.Postfix))
 		})
 	}
-	for _, c := range rs.Virtual.Composites {
+	names := make([]string, len(targets))
+	for i, d := range targets {
+		names[i] = d.Name
+	}
+	for c := range wildcard.Candidates(rs.composites, rs.compositesByTarget, strings.Join(names, ",")) {
 		for _, f := range c.Forward {
 			forwards, err := f.Destination.Split()
 			if err != nil {
@@ -399,7 +403,7 @@ func (b *Broker) IsExclusiveQueue(name string) bool {
 	if all.For(message.Destination{Kind: message.Queue, Name: name}).AllExclusive {
 		return true
 	}
-	return wildcard.IsPattern(name) && slices.ContainsFunc(all.Entries, func(e policy.Entry) bool {
+	return wildcard.IsPattern(name) && slices.ContainsFunc(slices.Collect(all.Candidates(name)), func(e *policy.Entry) bool {
 		return e.Policy.AllExclusive && e.Kind != message.Topic && wildcard.Overlap(e.Pattern, name)
 	})
 }

@@ -91,7 +91,7 @@ func TestOnlyAMigrationOvertakesOtherConsumers(t *testing.T) {
 func TestOverlappingPatternCreatesVirtualDemand(t *testing.T) {
 	var rules ruleSet
 	rules.Virtual.Topics = []policy.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
-	rules.Virtual.Composites = []policy.Composite{{Destination: topicNamed("in"), Forward: []policy.Forward{{Destination: queueNamed("out.*")}}}}
+	rules.composites = []composite{{Composite: policy.Composite{Destination: topicNamed("in"), Forward: []policy.Forward{{Destination: queueNamed("out.*")}}}}}
 	for pattern, want := range map[string]int{"*.A.>": 2, "*.A.VirtualTopic.x": 1, "*.A": 1, "*.A.other.>": 0} {
 		if got := rules.directSources(queueNamed(pattern), func(message.Destination) bool { return true }); len(got) != want {
 			t.Errorf("a consumer of %s has the sources %v, want %d", pattern, got, want)

@@ -29,15 +29,15 @@ func TestRoutesAreBounded(t *testing.T) {
 	reg := &r.b.current().registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	if n := len(reg.routes); n == 0 || n > fit {
+	if n := len(reg.routes.all); n == 0 || n > fit {
 		t.Fatalf("%d routes are cached", n)
 	}
 	sum := 0
-	for to, rt := range reg.routes {
-		sum += rt.weight(to)
+	for _, rt := range reg.routes.all {
+		sum += rt.weight()
 	}
-	if sum != reg.routesWeight {
-		t.Fatalf("the routes weigh %d, but routesWeight is %d", sum, reg.routesWeight)
+	if sum != reg.routes.weight {
+		t.Fatalf("the routes weigh %d, but the cache counts %d", sum, reg.routes.weight)
 	}
 }
 
@@ -80,12 +80,12 @@ func TestFiltersThatForwardToEachOther(t *testing.T) {
 
 // Each delivery of a wide fan-out can need its route, so another destination must not evict it.
 func TestWideRouteSharesTheCache(t *testing.T) {
-	reg := registry{routes: map[message.Destination]*route{}}
-	reg.cacheRoute(message.Destination{Name: "before"}, &route{})
-	reg.cacheRoute(message.Destination{Name: "wide"}, &route{targets: make([]target, 2*maxRoutes)})
-	reg.cacheRoute(message.Destination{Name: "after"}, &route{})
-	if len(reg.routes) != 3 {
-		t.Errorf("the cache has %d of 3 routes", len(reg.routes))
+	var reg registry
+	reg.cacheRoute(&route{to: queueNamed("before")})
+	reg.cacheRoute(&route{to: queueNamed("wide"), targets: make([]target, 2*maxRoutes)})
+	reg.cacheRoute(&route{to: queueNamed("after")})
+	if len(reg.routes.all) != 3 {
+		t.Errorf("the cache has %d of 3 routes", len(reg.routes.all))
 	}
 }
 

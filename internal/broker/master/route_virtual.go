@@ -1,6 +1,7 @@
 package master
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -11,18 +12,52 @@ import (
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
+// compositesOf returns the composite destinations that cover d, in the order of the configuration.
+func (rs *ruleSet) compositesOf(d message.Destination) iter.Seq[*composite] {
+	return func(yield func(*composite) bool) {
+		for c := range wildcard.Candidates(rs.composites, rs.compositesByName, d.Name) {
+			if c.Covers(d) && !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// hasComposite reports whether a composite destination that covers d satisfies f.
+func (rs *ruleSet) hasComposite(d message.Destination, f func(*composite) bool) bool {
+	for c := range rs.compositesOf(d) {
+		if f(c) {
+			return true
+		}
+	}
+	return false
+}
+
 // isComposite reports whether a composite destination covers d.
 func (rs *ruleSet) isComposite(d message.Destination) bool {
-	return slices.ContainsFunc(rs.Virtual.Composites, func(c policy.Composite) bool { return c.Covers(d) })
+	return rs.hasComposite(d, func(*composite) bool { return true })
 }
 
 // applyTo reports whether any rule covers d.
 func (rs *ruleSet) applyTo(d message.Destination) bool {
-	v := &rs.Virtual
 	if policy.IsMigrationQueue(d) {
 		return false
 	}
-	return v.Mirror.Covers(d) || rs.isComposite(d) || slices.ContainsFunc(v.Topics, func(t policy.VirtualTopic) bool { return t.Covers(d) })
+	for range rs.virtualTopicsOf(d) {
+		return true
+	}
+	return rs.Virtual.Mirror.Covers(d) || rs.isComposite(d)
+}
+
+// virtualTopicsOf returns the virtual topics that cover d, in the order of the configuration.
+func (rs *ruleSet) virtualTopicsOf(d message.Destination) iter.Seq[*policy.VirtualTopic] {
+	return func(yield func(*policy.VirtualTopic) bool) {
+		for v := range wildcard.Candidates(rs.Virtual.Topics, rs.virtualByName, d.Name) {
+			if v.Covers(d) && !yield(v) {
+				return
+			}
+		}
+	}
 }
 
 // consumerQueues returns the queues that receive the messages of a virtual topic. A queue name with
@@ -37,18 +72,16 @@ func (r *router) consumerQueues(v *policy.VirtualTopic, topic string) (all []*ma
 		}
 	}
 	pattern := v.QueuesOf(topic)
-	for name := range d.queueNames.overlapping(pattern) {
-		add(d.queues[name])
+	for _, box := range d.queueNames.Reached(pattern) {
+		add(box)
 	}
 	byAlias := func(name string) bool {
 		alias, ok := r.master.separators.queueAlias(v, name)
 		return ok && reaches(pattern, alias)
 	}
-	if r.master.cfg.Virtual.PathSeparators != "" {
-		for name := range d.queueNames.withPrefix(wildcard.Prefix(v.Prefix)) {
-			if byAlias(name) && !reaches(pattern, name) {
-				add(d.queues[name])
-			}
+	for name, box := range d.unconverted.WithPrefix(wildcard.Prefix(v.Prefix)) {
+		if byAlias(name) && !reaches(pattern, name) {
+			add(box)
 		}
 	}
 	for name, box := range d.collecting { // the sender waits for the outcome
@@ -80,6 +113,22 @@ func compile(all []policy.Composite) ([]composite, error) {
 	return out, nil
 }
 
+func (c *composite) name() string { return c.Destination.Name }
+
+// targetNames returns the list of the names to which c forwards, both as configured and with converted separators.
+func (c *composite) targetNames(separators string) string {
+	var names []string
+	for _, f := range c.Forward {
+		parts, _ := f.Destination.Split() // no message can be sent to an invalid list
+		for _, to := range parts {
+			if names = append(names, to.Name); separators != "" {
+				names = append(names, broker.JoinWithDots(to.Name, separators))
+			}
+		}
+	}
+	return strings.Join(names, ",")
+}
+
 // keeps reports whether the composite destination itself receives a message.
 func (c *composite) keeps(m *message.Message) bool {
 	if c.Unmatched {
@@ -103,11 +152,8 @@ func (c *composite) unmatched(m *message.Message, _ *localConn) bool {
 func (rs *ruleSet) deadLetterTargets(topic string) []*mailbox {
 	reg := &rs.master.registry
 	boxes, listed := slices.Clip(reg.durablesOf(topic)), map[*mailbox]bool{}
-	for _, v := range rs.Virtual.Topics {
-		if !reaches(v.Name, topic) {
-			continue
-		}
-		for _, box := range rs.master.router.consumerQueues(&v, topic) {
+	for v := range rs.virtualTopicsOf(message.Destination{Kind: message.Topic, Name: topic}) {
+		for _, box := range rs.master.router.consumerQueues(v, topic) {
 			if !listed[box] {
 				boxes, listed[box] = append(boxes, box), true
 			}
@@ -176,25 +222,19 @@ func (rs *ruleSet) reachOf(d message.Destination) (all reach, err error) {
 			}
 		}
 	}
-	all.Diverts = len(all.Filters) > 0 && slices.ContainsFunc(rs.Virtual.Composites, func(c policy.Composite) bool {
-		return (c.ForwardOnly || c.Unmatched) && c.Covers(rs.master.dotted(d))
-	})
+	all.Diverts = len(all.Filters) > 0 && rs.hasComposite(rs.master.dotted(d), func(c *composite) bool { return c.ForwardOnly || c.Unmatched })
 	return all, nil
 }
 
 // forwardsOf returns the targets of all rules that cover d, which may be a pattern.
 func (rs *ruleSet) forwardsOf(d message.Destination) (all []policy.Forward) {
-	for _, c := range rs.Virtual.Composites {
-		if c.Covers(d) {
-			for _, f := range c.Forward {
-				all = append(all, policy.Forward{Destination: rs.master.dotted(f.Destination), Selector: f.Selector})
-			}
+	for c := range rs.compositesOf(d) {
+		for _, f := range c.Forward {
+			all = append(all, policy.Forward{Destination: rs.master.dotted(f.Destination), Selector: f.Selector})
 		}
 	}
-	for _, t := range rs.Virtual.Topics {
-		if t.Covers(d) {
-			all = append(all, policy.Forward{Destination: message.Destination{Kind: message.Queue, Name: t.QueuesOf(d.Name)}})
-		}
+	for t := range rs.virtualTopicsOf(d) {
+		all = append(all, policy.Forward{Destination: message.Destination{Kind: message.Queue, Name: t.QueuesOf(d.Name)}})
 	}
 	for _, m := range rs.Virtual.Mirrors() {
 		if !m.Covers(d) {

@@ -33,8 +33,7 @@ func (rs *ruleSet) inherited(d message.Destination) (all []*policy.Entry) {
 		return nil
 	}
 	own := rs.Policies.EntryFor(d)
-	for i := range rs.Policies.Entries {
-		e := &rs.Policies.Entries[i]
+	for e := range rs.Policies.Candidates(d.Name) {
 		sameKind := e.Kind == 0 || e.Kind == d.Kind
 		if e != own && sameKind && reachesPart(e.Pattern, d.Name) {
 			all = append(all, e)
@@ -57,14 +56,11 @@ func (rs *ruleSet) confines(name string) bool {
 // confined makes the name of a dead letter destination literal, if its wildcards would lead to the
 // subscribers or rules of other destinations. Consumers of a queue are checked by mayReadMatch.
 func (rs *ruleSet) confined(d message.Destination) message.Destination {
-	v := &rs.Virtual
-	diverts := func(c policy.Composite) bool {
-		return c.Destination.Kind == d.Kind && reachesPart(c.Destination.Name, d.Name)
-	}
+	diverts := func(c *composite) bool { return reachesPart(c.Destination.Name, d.Name) }
 	if !rs.confines(d.Name) {
 		return d
 	}
-	if d.Kind != message.Queue || v.Mirror != nil || slices.ContainsFunc(v.Composites, diverts) {
+	if d.Kind != message.Queue || rs.Virtual.Mirror != nil || rs.hasComposite(d, diverts) {
 		d.Name = wildcard.Literal(d.Name)
 	}
 	return d
@@ -92,8 +88,8 @@ func (rs *ruleSet) mirrorOf(m *policy.Mirror, l *leg) (_ message.Destination, ok
 func (t *topic) overlappingSubscribers() *subscriberSet {
 	reg := &t.master.registry
 	all := t.listeners()
-	for name := range reg.topicNames.matching(wildcard.Extent(t.dest.Name)) {
-		if other := reg.topics[name]; !broker.IsAdvisory(other.dest) && !hasWildcard(name) {
+	for name, other := range reg.topicNames.Reached(wildcard.Extent(t.dest.Name)) {
+		if !broker.IsAdvisory(other.dest) && !hasWildcard(name) {
 			all = append(all, other.listeners()...)
 		}
 	}
@@ -108,17 +104,6 @@ func (t *topic) overlappingSubscribers() *subscriberSet {
 		return nil
 	}
 	return set
-}
-
-// overlappingDurables is durablesOf for a name with wildcards. The lock is held.
-func (d *registry) overlappingDurables(topic string) (all []*mailbox) {
-	for _, box := range d.subs {
-		if box.subscribesTo(topic) {
-			all = append(all, box)
-		}
-	}
-	slices.SortFunc(all, func(a, b *mailbox) int { return strings.Compare(a.name, b.name) })
-	return all
 }
 
 // sees reports whether a subscription to p consumes from the destination d.
@@ -161,8 +146,8 @@ func (s *subscription) wildcardQueues(d message.Destination) (all []*mailbox) {
 	if !s.borrows(s.conn.virtualTopics(), d) {
 		return nil
 	}
-	for name := range reg.queueNames.overlapping(d.Name) {
-		if box := reg.queues[name]; name != d.Name && s.sees(d, box.dest) {
+	for name, box := range reg.queueNames.Reached(d.Name) {
+		if name != d.Name && s.sees(d, box.dest) {
 			all = append(all, box)
 		}
 	}
@@ -314,7 +299,7 @@ func (s *subscription) changesMeaning(d message.Destination, old, next virtualTo
 		}
 		return reads(old) != reads(next) || reads(next) && gainsAlias(queue)
 	}
-	for queue := range ms.registry.queueNames.overlapping(d.Name) {
+	for queue := range ms.registry.queueNames.Reached(d.Name) {
 		if differs(queue) {
 			return true
 		}

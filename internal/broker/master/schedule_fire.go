@@ -340,9 +340,7 @@ func (o *occurrence) mayRetry(err error) bool {
 func (o *occurrence) routesLetter(letter *message.Message) bool {
 	ms, trial := o.s.master, outgoing{msg: letter, kind: retriedSend}
 	parts, _ := o.unroutable.Destination.Split() // the send has checked the list
-	if slices.ContainsFunc(ms.rules().Virtual.Composites, func(c policy.Composite) bool {
-		return c.Covers(letter.Destination) && slices.ContainsFunc(parts, c.Covers)
-	}) {
+	if ms.rules().hasComposite(letter.Destination, func(c *composite) bool { return slices.ContainsFunc(parts, c.Covers) }) {
 		return false
 	}
 	return ms.router.findTargets(ms.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 && !noneKeeps(trial.boxes[:trial.stored], trial.msg)

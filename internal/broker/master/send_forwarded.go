@@ -239,9 +239,7 @@ const routedHere, routedBefore = 0, 1
 func (d *duplicates) meetsOriginal(s *outgoing) bool {
 	m, keys := s.msg, &d.common.routed
 	hasRule := func(to message.Destination) bool {
-		return slices.ContainsFunc(d.master.rules().Virtual.Composites, func(c policy.Composite) bool {
-			return c.Destination.Kind == to.Kind && wildcard.Match(c.Destination.Name, to.Name)
-		})
+		return d.master.rules().hasComposite(to, func(c *composite) bool { return wildcard.Match(c.Destination.Name, to.Name) })
 	}
 	original, copied := m.Destination.Kind == message.Topic && hasRule(m.Destination), m.Original != m.Destination && hasRule(m.Original)
 	if !original && !copied {

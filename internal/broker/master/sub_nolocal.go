@@ -30,7 +30,7 @@ func (s *subscription) SetNoLocal(on bool) {
 	if differs {
 		reg := &s.conn.master.registry
 		reg.mu.Lock()
-		reg.generation.Add(1) // cached routes depend on the setting
+		reg.invalidateRoutesTo(box) // cached routes depend on the setting
 		reg.mu.Unlock()
 	}
 }
@@ -53,16 +53,16 @@ func (ss *sessions) restoreNoLocal(ctx context.Context, client string) {
 		_, filter, _ := strings.Cut(box.durable.Name, ":")
 		if s, ok := stored.Subscriptions[session.UnescapeCommas(filter)]; ok && session.IsSubscription(box.durable.Name) && s.NoLocal != box.noLocal() {
 			box.noLocalChanged.Store(s.NoLocal != box.durable.NoLocal)
-			reg.generation.Add(1)
+			reg.invalidateRoutesTo(box)
 		}
 	}
-	for name := range reg.queueNames.withPrefix(session.QueuePrefix(client)) {
+	for name, box := range reg.queueNames.WithPrefix(session.QueuePrefix(client)) {
 		if !session.IsQueueOf(name, client) {
 			continue
 		}
 		_, topic, _ := strings.Cut(strings.TrimPrefix(name, session.QueuePrefix(client)), ".VirtualTopic.")
-		if stored.Subscriptions[session.UnescapeCommas(session.SwapSeparators(topic))].NoLocal && reg.queues[name].omitsClient.Swap(&client) == nil {
-			reg.generation.Add(1)
+		if stored.Subscriptions[session.UnescapeCommas(session.SwapSeparators(topic))].NoLocal && box.omitsClient.Swap(&client) == nil {
+			reg.invalidateRoutesTo(box)
 		}
 	}
 }

@@ -31,19 +31,18 @@ func selects(sel *selector.Selector, m *message.Message) bool {
 // selectsEntry reports whether sel matches a queued message, including its redelivered flag and
 // delivery count. sel may be nil.
 func selectsEntry(sel *selector.Selector, e *queue.Entry) bool {
-	if sel == nil {
-		return true
+	return sel == nil || sel.Match(func(name string) any { return entryIdentifier(e, name) })
+}
+
+// entryIdentifier is identifier for a queued message.
+func entryIdentifier(e *queue.Entry, name string) any {
+	switch name {
+	case "JMSRedelivered":
+		return e.Redelivered
+	case "JMSXDeliveryCount":
+		return int32(e.Count) + 1
 	}
-	m := e.Value.(*message.Message)
-	return sel.Match(func(name string) any {
-		switch name {
-		case "JMSRedelivered":
-			return e.Redelivered
-		case "JMSXDeliveryCount":
-			return int32(e.Count) + 1
-		}
-		return identifier(m, name)
-	})
+	return identifier(e.Value.(*message.Message), name)
 }
 
 // readsDestination reports whether sel may distinguish the copies of one message. sel may be nil.

@@ -1,7 +1,6 @@
 package master
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
@@ -15,11 +14,10 @@ import (
 func (s *subscription) watch(d message.Destination) {
 	reg := &s.conn.master.registry
 	reg.mu.Lock()
-	reg.watchers.remove(s)              // the key of s in the index may change with the new pattern
 	if !slices.Contains(s.pattern, d) { // a subscription that continues a detached one has its patterns
 		s.pattern = append(s.pattern, d)
 	}
-	reg.watchers.add(s)
+	reg.watchers.Add(d.Name, s.serial, s)
 	if d.Kind.IsTopic() {
 		s.listenLocked(d, nil)
 	}
@@ -34,8 +32,8 @@ func (s *subscription) find(d message.Destination) {
 	reg.mu.Lock()
 	if d.Kind.IsTopic() {
 		defer reg.mu.Unlock()
-		for name := range reg.topicNames.overlapping(d.Name) {
-			if t := reg.topics[name]; s.sees(d, t.dest) {
+		for _, t := range reg.topicNames.Reached(d.Name) {
+			if s.sees(d, t.dest) {
 				s.joinLocked(t)
 			}
 		}
@@ -52,8 +50,8 @@ func (s *subscription) matching(d message.Destination) (all []*mailbox) {
 	reg := &s.conn.master.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	for name := range reg.queueNames.overlapping(d.Name) {
-		if box := reg.queues[name]; s.sees(d, box.dest) {
+	for _, box := range reg.queueNames.Reached(d.Name) {
+		if s.sees(d, box.dest) {
 			all = append(all, box)
 		}
 	}
@@ -101,56 +99,18 @@ func (all virtualTopics) watches(d message.Destination) bool {
 	return true
 }
 
-// watchers holds the wildcard subscriptions by the literal prefix of their pattern, so that a new
-// destination is compared only with patterns that can match. The registry's lock guards it.
-type watchers map[string]map[*subscription]struct{}
+// watchers holds the wildcard subscriptions by their patterns. The registry's lock guards it.
+type watchers struct{ wildcard.Index[*subscription] }
 
-// watchKey returns the prefix under which a subscription is listed.
-func (s *subscription) watchKey() string {
-	if len(s.pattern) != 1 {
-		return ""
-	}
-	return wildcard.Prefix(s.pattern[0].Name)
-}
-
-func (w watchers) add(s *subscription) {
-	key := s.watchKey()
-	if w[key] == nil {
-		w[key] = map[*subscription]struct{}{}
-	}
-	w[key][s] = struct{}{}
-}
-
-func (w watchers) remove(s *subscription) {
-	key := s.watchKey()
-	if delete(w[key], s); len(w[key]) == 0 {
-		delete(w, key)
+func (w *watchers) add(s *subscription) {
+	for _, p := range s.pattern {
+		w.Add(p.Name, s.serial, s)
 	}
 }
 
-// candidates returns the subscriptions whose pattern may match a name, each one once.
-func (w watchers) candidates(name string) iter.Seq[*subscription] {
-	return func(yield func(*subscription) bool) {
-		if hasWildcard(name) && !strings.HasPrefix(name, broker.AdvisoryPrefix) {
-			for _, list := range w {
-				for s := range list {
-					if !yield(s) {
-						return
-					}
-				}
-			}
-			return
-		}
-		for i := 0; i <= len(name) && len(w) > 0; i++ {
-			if i > 0 && i < len(name) && name[i] != '.' {
-				continue
-			}
-			for s := range w[name[:i]] {
-				if !yield(s) {
-					return
-				}
-			}
-		}
+func (w *watchers) remove(s *subscription) {
+	for _, p := range s.pattern {
+		w.Delete(p.Name, s.serial)
 	}
 }
 

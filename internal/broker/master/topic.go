@@ -45,7 +45,8 @@ type subscriberSet struct {
 	closed     int // closed sources that are still in parts; see drop
 	unfiltered int // subscriptions that receive every message
 
-	exposed atomic.Bool // see exposeRecipients
+	exposed   atomic.Bool   // see exposeRecipients
+	selectors selectorIndex // of the sources in parts
 }
 
 type shardSources struct {
@@ -204,6 +205,7 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 		}
 		return false
 	}
+	a = a.candidatesFor(m)
 	var pub *publication
 	if !enqueued && a.unfiltered == 0 {
 		pub = &publication{topic: t}
@@ -310,10 +312,10 @@ func (reg *registry) addTopic(d message.Destination, taken charge) *topic {
 	t.lastUse.begin(reg.master.now())
 	t.charge, t.number = taken, reg.topicsCreated.Add(1)
 	reg.topics[d.Name] = t
-	reg.topicNames.add(d.Name)
+	reg.topicNames.Add(d.Name, 0, t)
 	reg.stored.add(t, ordinaryTopic)
 	reg.count(d, 1)
-	for s := range reg.watchers.candidates(d.Name) {
+	for _, s := range reg.watchers.Overlapping(d.Name) {
 		s.topicCreated(t)
 	}
 	reg.master.observe(Event{Kind: DestinationAdded, Destination: d})

@@ -32,7 +32,7 @@ type topicEviction struct {
 // unused reports whether the topic can be removed without any effect on messages. Wildcard
 // subscriptions rejoin the topic when it is created again. The registry's lock is held.
 func (t *topic) unused() bool {
-	awaited := len(t.standby) > 0 || !t.master.registry.durables[t.dest.Name].empty()
+	awaited := len(t.standby) > 0 || t.master.registry.namedByDurables[t.dest.Name] > 0
 	if t.declared.Load() || awaited || !t.retroactive.Load().empty() {
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -49,7 +50,7 @@ type retainedStore struct {
 	complete     bool // the records of earlier masters are loaded
 	box          *mailbox
 	topics       map[string]*retainedEntry            // the latest retained message of each topic
-	wildcards    nameIndex                            // the keys of topics that have wildcards
+	names        wildcard.Index[struct{}]             // the keys of topics
 	last         store.Pos                            // highest position of any record
 	older        map[string]int                       // for each topic, the number of outdated messages that are still stored
 	notes        map[string]map[string]*retainedEntry // by owner and name
@@ -342,9 +343,7 @@ func (ret *retainedStore) retain(e *retainedEntry, obsolete []store.Pos) []store
 			continue
 		}
 		ret.topics[name] = e
-		if hasWildcard(name) {
-			ret.wildcards.add(name)
-		}
+		ret.names.Add(name, 0, struct{}{}) // also if it exists, so that the index shares the string of e
 		e.names++
 		if old != nil {
 			ret.older[name]++
@@ -398,7 +397,7 @@ func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []sto
 		return obsolete
 	}
 	delete(ret.topics, name)
-	ret.wildcards.remove(name)
+	ret.names.Delete(name, 0)
 	return ret.outdate(e, name, obsolete)
 }
 
@@ -410,7 +409,7 @@ func (ret *retainedStore) dropExpired(name string, obsolete []store.Pos) []store
 	}
 	e := ret.topics[name]
 	delete(ret.topics, name)
-	ret.wildcards.remove(name)
+	ret.names.Delete(name, 0)
 	return ret.outdate(e, name, obsolete)
 }
 

@@ -80,20 +80,13 @@ func (c *localConn) readRetained(name string, last store.Pos, maxBody int) (brok
 func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.Pos) {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
-	if !strings.HasPrefix(pattern, broker.AdvisoryPrefix) {
-		names = slices.Collect(ret.wildcards.overlapping(pattern))
-	}
-	if wildcard.IsPattern(pattern) {
-		for name := range ret.topics {
-			if wildcard.Match(pattern, name) {
-				names = append(names, name)
-			}
+	isAdvisory := strings.HasPrefix(pattern, broker.AdvisoryPrefix)
+	for name := range ret.names.Reached(pattern) {
+		if !isAdvisory || wildcard.Match(pattern, name) {
+			names = append(names, name)
 		}
-	} else if ret.topics[pattern] != nil {
-		names = append(names, pattern)
 	}
-	slices.Sort(names)
-	return slices.Compact(names), ret.last
+	return names, ret.last
 }
 
 var errLargeBody = errors.New("the retained body exceeds the requested size")

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/queue"
@@ -110,10 +111,5 @@ func (ps *Set) DeadLetterTo(d message.Destination) bool {
 	} else if ps.Default.Policy.DeadLetter.Uses(d) {
 		return true
 	}
-	for i := range ps.Entries {
-		if ps.Entries[i].Policy.DeadLetter.Uses(d) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ps.strategies(), func(e *Entry) bool { return e.Policy.DeadLetter.Uses(d) })
 }

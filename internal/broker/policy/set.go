@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"iter"
 	"regexp"
 	"slices"
 	"time"
@@ -22,6 +23,47 @@ type Set struct {
 	DropExceeded, DropUnmatched string
 
 	Drop Drop
+
+	index setIndex
+}
+
+// A setIndex speeds up the lookups in a Set. With the zero value, they visit every entry.
+type setIndex struct {
+	entries    *wildcard.Index[*Entry]
+	redelivery *wildcard.Index[*Redelivery]
+	// strategies has one entry for each different dead letter strategy of the entries.
+	strategies []*Entry
+}
+
+// Indexed returns a copy of the set whose lookups cost only the entries that match. The entries must not change afterwards.
+func (ps *Set) Indexed() Set {
+	x := *ps
+	x.index = setIndex{} // it may be that of other entries
+	x.index = setIndex{
+		entries:    wildcard.IndexRules(ps.Entries, (*Entry).EffectivePattern),
+		redelivery: wildcard.IndexRules(ps.Redelivery, func(r *Redelivery) string { return r.Pattern }),
+		strategies: x.strategies(),
+	}
+	return x
+}
+
+// strategies returns one entry for each different dead letter strategy.
+func (ps *Set) strategies() (all []*Entry) {
+	if ps.index.strategies != nil {
+		return ps.index.strategies
+	}
+	seen := map[DeadLetter]bool{}
+	for i := range ps.Entries {
+		if e := &ps.Entries[i]; !seen[e.Policy.DeadLetter] {
+			all, seen[e.Policy.DeadLetter] = append(all, e), true
+		}
+	}
+	return all
+}
+
+// Candidates returns the entries that may overlap a name or pattern, in their order. It omits the default entry.
+func (ps *Set) Candidates(name string) iter.Seq[*Entry] {
+	return wildcard.Candidates(ps.Entries, ps.index.entries, name)
 }
 
 // An Entry attaches a Policy to the destinations that match Pattern, with "."
@@ -121,8 +163,7 @@ func (ps *Set) EntryFor(d message.Destination) *Entry {
 		return nil
 	}
 	var best *Entry
-	for i := range ps.Entries {
-		e := &ps.Entries[i]
+	for e := range ps.Candidates(d.Name) {
 		if matches(e.Kind, e.Pattern, d) && (best == nil || wildcard.PolicyOverrides(e.Pattern, best.Pattern, d.Name)) {
 			best = e
 		}
@@ -136,8 +177,7 @@ func (ps *Set) EntryFor(d message.Destination) *Entry {
 // redelivery returns the Redelivery that applies to d, or nil.
 func (ps *Set) redelivery(d message.Destination) *Redelivery {
 	var best *Redelivery
-	for i := range ps.Redelivery {
-		r := &ps.Redelivery[i]
+	for r := range wildcard.Candidates(ps.Redelivery, ps.index.redelivery, d.Name) {
 		if matches(r.Kind, r.Pattern, d) && (best == nil || wildcard.PolicyOverrides(r.Pattern, best.Pattern, d.Name)) {
 			best = r
 		}
@@ -221,8 +261,8 @@ func (ps *Set) Recovers() bool {
 
 // MayBuffer reports whether a topic that a pattern reaches can have a retroactiveBuffer.
 func (ps *Set) MayBuffer(pattern string) bool {
-	for i := range ps.Entries {
-		if e := &ps.Entries[i]; e.Policy.Recovery != RecoverNothing && wildcard.Overlap(e.Pattern, pattern) {
+	for e := range ps.Candidates(pattern) {
+		if e.Policy.Recovery != RecoverNothing && wildcard.Overlap(e.Pattern, pattern) {
 			return true
 		}
 	}

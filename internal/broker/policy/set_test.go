@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -30,7 +31,12 @@ func TestMatchingEntry(t *testing.T) {
 			ps.Entries = append(ps.Entries, Entry{Kind: message.Queue, Pattern: pattern})
 			ps.Redelivery = append(ps.Redelivery, Redelivery{Kind: message.Queue, Pattern: pattern})
 		}
+		for i := range 20 { // enough for an index
+			ps.Entries = append(ps.Entries, Entry{Kind: message.Queue, Pattern: fmt.Sprint("other.", i)})
+			ps.Redelivery = append(ps.Redelivery, Redelivery{Kind: message.Queue, Pattern: fmt.Sprint("other.", i)})
+		}
 		for range 2 { // the order of the entries does not matter
+			ps := ps.Indexed()
 			if got := ps.EntryFor(queueNamed(fields[1])).Pattern; got != fields[2] {
 				t.Errorf("%s: got %s", line, got)
 			}

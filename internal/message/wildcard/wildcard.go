@@ -5,7 +5,8 @@
 //
 // ActiveMQ compares two patterns by one rule when it selects a policy and by
 // another when it checks permissions. Each rule has its own function here, and
-// the functions are not interchangeable.
+// the functions are not interchangeable. An [Index] finds the candidates for any
+// of them among many names and patterns.
 package wildcard
 
 import "strings"
@@ -68,7 +69,7 @@ func Covers(pattern, other string) bool {
 func Overlap(a, b string) bool {
 	for x := range strings.SplitSeq(a, ",") {
 		for y := range strings.SplitSeq(b, ",") {
-			if elementsOverlap(strings.Split(x, "."), strings.Split(y, ".")) {
+			if overlaps(x, y) {
 				return true
 			}
 		}
@@ -76,11 +77,22 @@ func Overlap(a, b string) bool {
 	return false
 }
 
-func elementsOverlap(a, b []string) bool {
-	for ; len(a) > 0 && len(b) > 0 && a[0] != ">" && b[0] != ">"; a, b = a[1:], b[1:] {
-		if a[0] != b[0] && a[0] != "*" && b[0] != "*" {
+// overlaps is Overlap for two single patterns. It does not allocate.
+func overlaps(a, b string) bool {
+	for {
+		x, arest, amore := strings.Cut(a, ".")
+		y, brest, bmore := strings.Cut(b, ".")
+		switch {
+		case x == ">" || y == ">":
+			return true
+		case x != y && x != "*" && y != "*":
 			return false
+		case !amore || !bmore:
+			return amore == bmore || isTail(arest) || isTail(brest)
 		}
+		a, b = arest, brest
 	}
-	return len(a)+len(b) == 0 || len(a) > 0 && a[0] == ">" || len(b) > 0 && b[0] == ">"
 }
+
+// isTail reports whether the first element of a pattern is ">".
+func isTail(pattern string) bool { return pattern == ">" || strings.HasPrefix(pattern, ">.") }

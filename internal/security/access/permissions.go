@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -94,6 +95,9 @@ type Permissions struct {
 
 	fromLDAP bool // the permissions come from a successful LDAP query, even if it found no entries
 
+	indexed sync.Once
+	index   *wildcard.Index[*Entry] // see candidates
+
 	cache struct {
 		sync.RWMutex
 		of    map[Destination][]*Entry
@@ -138,6 +142,12 @@ func (id *Identity) in(groups []string) bool {
 	})
 }
 
+// candidates returns the entries that may overlap a name or pattern, in their order. Entries must not change after the first call.
+func (p *Permissions) candidates(name string) iter.Seq[*Entry] {
+	p.indexed.Do(func() { p.index = wildcard.IndexRules(p.Entries, func(e *Entry) string { return e.Pattern }) })
+	return wildcard.Candidates(p.Entries, p.index, name)
+}
+
 // matching returns the entries that apply to a destination, most specific first.
 func (p *Permissions) matching(d Destination) []*Entry {
 	if d.temporary() {
@@ -150,8 +160,8 @@ func (p *Permissions) matching(d Destination) []*Entry {
 		return all
 	}
 	name := strings.Split(d.Name, ".")
-	for i := range p.Entries {
-		if e := &p.Entries[i]; e.Kind == d.Kind && wildcard.PermissionApplies(strings.Split(e.Pattern, "."), name) {
+	for e := range p.candidates(d.Name) {
+		if e.Kind == d.Kind && wildcard.PermissionApplies(strings.Split(e.Pattern, "."), name) {
 			all = append(all, e)
 		}
 	}
@@ -202,8 +212,8 @@ func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
 
 // Granted returns the patterns of the entries that give id a permission on some match of the wildcard name d.
 func (p *Permissions) Granted(id *Identity, right Right, d Destination) (patterns []string) {
-	for i := range p.Entries {
-		if e := &p.Entries[i]; e.Kind == d.Kind && e.allows(id, right) && wildcard.Overlap(e.Pattern, d.Name) {
+	for e := range p.candidates(d.Name) {
+		if e.Kind == d.Kind && e.allows(id, right) && wildcard.Overlap(e.Pattern, d.Name) {
 			patterns = append(patterns, wildcard.Extent(e.Pattern))
 		}
 	}

@@ -18,7 +18,7 @@ func TestEntries(t *testing.T) {
 	}
 	p := &Permissions{}
 	for pattern := range strings.FieldsSeq(`* *.* *.> *.b > A.b a a.* a.*.c a.> a..b a.b a.b.> a.b.c b.>`) {
-		p.Entries = append(p.Entries, Entry{Kind: Queue, Pattern: pattern})
+		p.Entries = append(p.Entries, Entry{Kind: Queue, Pattern: pattern}, Entry{Kind: Topic, Pattern: pattern}) // enough for an index
 	}
 	for line := range strings.Lines(string(text)) {
 		name, want, ok := strings.Cut(strings.TrimSpace(line), ":")
