@@ -3,20 +3,14 @@
 package limits
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"net"
-	"os"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 var sessions = flag.Int("sessions", 100_000, "number of offline sessions in TestWideFanOut")
@@ -24,22 +18,13 @@ var sessions = flag.Int("sessions", 100_000, "number of offline sessions in Test
 // TestWideFanOut publishes three QoS 2 messages to offline sessions in a cluster of three nodes. The
 // master is killed during the first two. Every session must receive each message once, in order.
 func TestWideFanOut(t *testing.T) {
-	if os.Getenv("QUORATE_LIMITS") == "" {
-		t.Skip("run by `make suite NAME=limits`")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
-	defer cancel()
-	f := &fanOut{Cluster: proc.New(t, proc.Setup{Nodes: 3, MQTT: true, LongTimeouts: true}), t: t, ctx: ctx, sessions: *sessions}
-	for _, n := range f.Nodes {
-		n.Env = append(n.Env, fmt.Sprintf("QUORATE_MEMORY=%dmb", f.memory()>>20))
-	}
-	f.Start(f.Nodes...)
+	f := &fanOut{startCluster(t, max(*sessions/50_000, 1)*320<<20), *sessions}
 	f.measure("subscribe", func() { f.eachSession(func(c *mqttClient) error { return c.subscribe(1, "update") }) })
 	f.publishWithFailover(1, false)
 	f.publishWithFailover(2, true)
 	f.measure("publish", func() { f.publish(3, false) })
 	f.measure("receive", func() { f.eachSession(receiveUpdates) })
-	depths, err := f.Depths(ctx)
+	depths, err := f.Depths(f.ctx)
 	check(t, err)
 	for name, n := range depths {
 		if n > 0 {
@@ -49,74 +34,13 @@ func TestWideFanOut(t *testing.T) {
 }
 
 type fanOut struct {
-	*proc.Cluster
-	t        *testing.T
-	ctx      context.Context
+	*cluster
 	sessions int
 }
 
-// memory returns the broker.memory that allows the sessions.
-func (f *fanOut) memory() int { return max(f.sessions/50_000, 1) * 320 << 20 }
-
-// measure logs the costs of a step on each node, and checks the peak memory.
-func (f *fanOut) measure(name string, step func()) {
-	master := f.master()
-	var nodes []*node
-	var before []time.Duration
-	for _, n := range append([]*proc.Node{master}, f.Others(master)...) {
-		p := &node{t: f.t, pid: n.Pid()}
-		p.awaitIdle()
-		nodes = append(nodes, p)
-	}
-	for _, p := range nodes {
-		before = append(before, p.processorTime())
-	}
-	began := time.Now()
-	step()
-	f.t.Logf("%s: %v", name, time.Since(began).Round(time.Millisecond))
-	for i, p := range nodes {
-		used, peak := p.awaitIdle()-before[i], p.peakMemory()
-		f.t.Logf("  %s: %v of processor time, peak of %d MiB", []string{"master", "slave", "slave"}[i], used.Round(time.Millisecond), peak>>20)
-		if peak > f.memory()*3/2 {
-			f.t.Errorf("the peak exceeds 1.5 times broker.memory")
-		}
-	}
-}
-
-// inSession resumes a session, runs work, and disconnects.
-func (f *fanOut) inSession(address, id string, work func(*mqttClient) error) error {
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(f.ctx, func() { conn.Close() })()
-	c, err := connectMQTT(conn, id, true)
-	if err == nil {
-		err = work(c)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", id, err)
-	}
-	_, err = conn.Write(new(mqtt.Disconnect).Append(nil, mqtt.V5))
-	_, _ = io.Copy(io.Discard, conn)                          // until the node closes
-	return errors.Join(err, conn.(*net.TCPConn).SetLinger(0)) // frees the port at once
-}
-
 func (f *fanOut) eachSession(work func(*mqttClient) error) {
-	address, errs := f.master().MQTT, make([]error, 200)
-	var wg sync.WaitGroup
-	for w := range errs {
-		wg.Go(func() {
-			for i := w; i < f.sessions && errs[w] == nil; i += len(errs) {
-				errs[w] = f.inSession(address, fmt.Sprint("device", i), work)
-			}
-		})
-	}
-	wg.Wait()
-	for _, err := range errs {
-		check(f.t, err)
-	}
+	address := f.master().MQTT
+	f.inParallel(f.sessions, 200, func(i int) error { return f.inSession(address, fmt.Sprint("device", i), work) })
 }
 
 func update(n uint16, again bool) []byte {
@@ -156,22 +80,6 @@ func (f *fanOut) publishWithFailover(n uint16, committed bool) {
 	f.t.Logf("failover after %d written and %d committed entries: confirmed after %v", st.Position-before, st.Committed-before, time.Since(began).Round(time.Millisecond))
 	f.Start(master)
 	f.await(master, func(now console.Status) bool { return now.Ready && now.Applied > st.Position })
-}
-
-// master returns the master when it has opened all its ports.
-func (f *fanOut) master() *proc.Node {
-	n := f.Master(f.ctx)
-	f.await(n, func(st console.Status) bool { return st.Role == console.Master && st.Ready })
-	return n
-}
-
-func (f *fanOut) await(n *proc.Node, done func(console.Status) bool) console.Status {
-	for tick := time.Tick(5 * time.Millisecond); ; <-tick {
-		if st, err := n.Status(f.ctx); err == nil && done(st) {
-			return st
-		}
-		check(f.t, f.ctx.Err())
-	}
 }
 
 func receiveUpdates(c *mqttClient) error {
