@@ -333,6 +333,8 @@ func memberRow(m console.Member, st console.Status) []string {
 		state = "missing"
 	case m.Diverged:
 		role, state = "", "diverged"
+	case m.Obstacle != "":
+		state = "cannot catch up: " + m.Obstacle
 	case m.Damaged:
 		state = "has damaged data"
 	case m.Learning:

@@ -70,6 +70,8 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 			reasons = append(reasons, m.Seat+" has diverged")
 		case !m.Up:
 			reasons = append(reasons, m.Seat+" is missing")
+		case m.Obstacle != "":
+			reasons = append(reasons, m.Seat+" cannot catch up: "+m.Obstacle)
 		case m.Damaged:
 			reasons = append(reasons, m.Seat+" has damaged data")
 		case m.Learning, m.Late > timing.Timeout(maxLag).Milliseconds():

@@ -132,6 +132,7 @@ type Member struct {
 	SilentFor int64  `json:"silentForMillis,omitempty"`
 	Weight    int    `json:"weight,omitempty"`
 	Unfit     string `json:"unfit,omitempty"`     // why the member is not eligible for election
+	Obstacle  string `json:"obstacle,omitempty"`  // why the member cannot receive the snapshot that it needs
 	Damaged   bool   `json:"damaged,omitempty"`   // the member has damaged data that is not repaired yet
 	Diverged  bool   `json:"diverged,omitempty"`  // the member has committed entries that the master lacks, and does not replicate
 	Preferred bool   `json:"preferred,omitempty"` // the member is connected and is configured as the preferred master

@@ -23,7 +23,7 @@ const checkpointDir = "copies"
 func (n *Node) newBackupKeeper() *backup.Keeper {
 	return backup.NewKeeper(backup.KeeperConfig{
 		FS: n.env.FS, Dir: filepath.Join(n.cfg.Store.Dir, checkpointDir), State: backupState{n}, Log: n.replica,
-		About: n.backupInfo, Near: n.caughtUp, Short: func() bool { return n.space.available.Load() <= 0 }, Now: n.env.Now, Logger: n.log,
+		About: n.backupInfo, Near: n.caughtUp, Now: n.env.Now, Logger: n.log,
 	})
 }
 

@@ -47,7 +47,7 @@ func FreeDiskSpace(world World, s *config.Store) error {
 		return nil // opening the store reports the error
 	}
 	errs := []error{remove(fsys, filepath.Join(s.Dir, reserveFile))}
-	for _, name := range []string{disk.SpillDir, disk.SnapshotDir} {
+	for _, name := range []string{disk.SpillDir, disk.SnapshotDir, disk.StagingDir, checkpointDir} {
 		errs = append(errs, fsys.RemoveAll(filepath.Join(s.Dir, name)))
 	}
 	names, err := fsys.List(filepath.Join(s.Dir, disk.LogDir))
@@ -87,13 +87,14 @@ func remove(disk vfs.FS, path string) error {
 }
 
 // updateReserveFile creates or deletes the reserve file, depending on the free space. It returns
-// the number of bytes reserved.
+// the number of bytes reserved. Each run allocates the file again, because a copy of it has no space.
 func (n *Node) updateReserveFile(free, total int64) int64 {
 	size, path := reserveFileSize(&n.cfg.Store, total), filepath.Join(n.cfg.Store.Dir, reserveFile)
 	_, err := n.env.FS.Stat(path)
 	switch held := err == nil; {
-	case held && free >= size/2:
+	case held && free >= size/2 && n.space.reserved:
 		return size
+	case held && free >= size/2: // an earlier run has left the file
 	case held:
 		if err := n.env.FS.Remove(path); err != nil {
 			n.log.Warn("Cannot release the reserved disk space", "error", err)
@@ -104,11 +105,11 @@ func (n *Node) updateReserveFile(free, total int64) int64 {
 	case free < 2*size+n.reservedSpace(total), n.space.polls < n.space.reserveRetryAt:
 		return 0
 	}
-	f, err := n.env.FS.Create(path, vfs.DiskWriteCategory("node"))
+	f, err := n.env.FS.OpenReadWrite(path, vfs.DiskWriteCategory("node"))
 	if err == nil {
 		err = errors.Join(f.Preallocate(0, size), f.Close())
 	}
-	if err != nil { // some file systems do not support preallocation
+	if n.space.reserved = err == nil; err != nil { // some file systems do not support preallocation
 		n.log.Debug("Cannot reserve disk space", "error", errors.Join(err, remove(n.env.FS, path)))
 		n.space.reserveRetryAt = n.space.polls + reserveRetryPolls
 		return 0

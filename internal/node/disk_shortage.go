@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // errDiskShortage is the reason why a node withdraws when its disk is full and the other disks are
@@ -28,6 +29,7 @@ const (
 type shortage struct {
 	n     *Node
 	since time.Time // start of the shortage; zero if there is none
+	last  wal.Index // the end of the log at that time
 }
 
 // check is called after each disk poll.
@@ -46,11 +48,12 @@ func (s *shortage) check() {
 	if n.space.garbage.Load() > ample {
 		grace = compactionGracePeriod
 	}
+	waits := (st.Behind != "" || st.Leader == 0) && st.LastIndex == s.last // for a snapshot, which has a space check of its own
 	switch {
 	case st.Failed != nil || !quorumHasSpace(st, max(ample, needed)):
 		s.since = time.Time{}
-	case s.since.IsZero():
-		s.since = time.Now()
+	case s.since.IsZero(), waits:
+		s.since, s.last = time.Now(), st.LastIndex
 	case time.Since(s.since) < grace:
 	case st.Role == replica.Leader:
 		s.since = time.Time{}
@@ -80,7 +83,7 @@ func quorumHasSpace(st replica.Status, ample int64) bool {
 
 // canRejoin reports whether a node that left the cluster because of a disk shortage can rejoin with
 // the given number of free bytes. The node can rejoin if its reserved space is free again, or if
-// the master's pending messages fit on the disk in addition to the node's own data.
+// the master's pending messages fit on the disk in addition to the node's own data, or in its place.
 func (n *Node) canRejoin(free int64) bool {
 	st := n.replica.Status()
 	if !errors.Is(st.Failed, errDiskShortage) || free >= n.reservedSpace(n.space.total.Load()) {
@@ -88,7 +91,8 @@ func (n *Node) canRejoin(free int64) bool {
 	}
 	for _, p := range st.Peers {
 		if p.Up && p.Role == replica.Leader {
-			return free > p.Disk.Used+n.cfg.Store.SegmentSize+n.cfg.Store.GenerationSize
+			replaced := max(n.space.used.Load()-n.reservedSpace(n.space.total.Load()), 0) // see stateBlocksSnapshot
+			return free+replaced > p.Disk.Used+n.cfg.Store.SegmentSize+n.cfg.Store.GenerationSize
 		}
 	}
 	return false

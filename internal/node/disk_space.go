@@ -36,7 +36,9 @@ type diskSpace struct {
 	log            atomic.Int64 // size of the log in bytes
 	used           atomic.Int64 // bytes of pending messages and the bin
 	garbage        atomic.Int64 // bytes that compactions can free
+	tight          atomic.Bool  // see giveWay
 	polls          int
+	reserved       bool // this run has allocated the reserve file
 	storeSeen      bool // the store's identity file has been seen
 	reserveRetryAt int  // poll count at which updateReserveFile retries the preallocation
 }
@@ -80,6 +82,7 @@ func (n *Node) pollDiskSpace() {
 		n.space.total.Store(total)
 		free := int64(min(usage.AvailBytes, math.MaxInt64))
 		left = free + n.updateReserveFile(free, total) - n.reservedSpace(total)
+		n.giveWay(left, total)
 	}
 	n.space.available.Store(left)
 	n.replica.SetDisk(replica.Disk{Room: left, Used: n.space.used.Load()})
@@ -149,11 +152,12 @@ type nodeDisk struct {
 	available int64
 }
 
-// peerDisks returns the disks of the other voters that are connected and participating.
+// peerDisks returns the disks of the other voters that are connected and participating. A voter that is behind
+// is left out: it confirms nothing, and its disk may be full of an outdated state and a snapshot.
 func peerDisks(st replica.Status) (all []nodeDisk) {
 	for _, p := range st.Peers {
 		i := slices.IndexFunc(st.Table.Seats, func(s seat.Member) bool { return s.ID == uint64(p.ID) })
-		if i >= 0 && p.Up && p.Disk.Room >= 0 {
+		if i >= 0 && p.Up && !p.Behind && p.Disk.Room >= 0 {
 			all = append(all, nodeDisk{st.Table.Seats[i].Name, p.Disk.Room})
 		}
 	}

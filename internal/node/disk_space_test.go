@@ -62,7 +62,7 @@ func TestLimitingDisk(t *testing.T) {
 // On a full disk, FreeDiskSpace deletes the expendable files and nothing else. It leaves a running node alone.
 func TestFreeDiskSpace(t *testing.T) {
 	kept := []string{"IDENTITY", "store/CURRENT", "log/1.wal"}
-	spare := []string{reserveFile, "spill/0/1.sst", "snapshot/7/1.sst", "log/spare.tmp", "log/9.tmp"}
+	spare := []string{reserveFile, "spill/0/1.sst", "snapshot/7/1.sst", "staging/1.sst", "copies/7/1.sst", "log/spare.tmp", "log/9.tmp"}
 	for state, free := range map[string]uint64{"full": 0, "running": 0, "empty": 1 << 30} {
 		t.Run(state, func(t *testing.T) {
 			fs := vfs.NewMem()
@@ -137,6 +137,23 @@ func TestReserveFileWithoutPreallocation(t *testing.T) {
 			if held := n.updateReserveFile(gb, gb); held != want {
 				t.Errorf("%d bytes are reserved, want %d", held, want)
 			}
+		}
+	}
+}
+
+// A copy of the reserve file has no space, so each run allocates the file once.
+func TestCopiedReserveFileIsAllocated(t *testing.T) {
+	mem, allocations := vfs.NewMem(), 0
+	f, err := mem.Create(reserveFile, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	fs := faultfs.Before(mem, errorfs.OpFilePreallocate, func(string) error { allocations++; return nil })
+	n := &Node{env: World{FS: fs}, cfg: &config.Config{Store: config.Store{SegmentSize: 4 << 20, GenerationSize: 4 << 20}}}
+	for range 3 {
+		if held := n.updateReserveFile(1<<30, 1<<30); held != 12<<20 || allocations != 1 {
+			t.Errorf("%d bytes are reserved after %d allocations", held, allocations)
 		}
 	}
 }

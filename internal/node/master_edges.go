@@ -39,7 +39,7 @@ func (n *Node) streamHandlers() map[string]replica.StreamHandler {
 	if n.cfg.Store.Election != config.Alone {
 		handlers[streamManage] = n.newManagement()
 		handlers[streamRelay], handlers[streamDrain] = n.unlessOpen(n.serveRelay), n.unlessOpen(n.serveDrain)
-		handlers[streamStaying] = replica.Serve(n.confirmStaying)
+		handlers[streamStaying], handlers[streamDiscard] = replica.Serve(n.confirmStaying), replica.Serve(n.confirmDiscard)
 	}
 	return handlers
 }

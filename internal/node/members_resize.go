@@ -207,7 +207,7 @@ func joiningMembers(st *replica.Status) []console.Member {
 		for _, p := range st.Peers {
 			if p.ID == id {
 				ms = append(ms, console.Member{Seat: p.Seat, Address: p.Address, Up: p.Up, Learning: true, Position: uint64(p.Match),
-					Role: console.Slave, Lag: uint64(st.LastIndex - min(p.Match, st.LastIndex))})
+					Role: console.Slave, Obstacle: p.Obstacle, Lag: uint64(st.LastIndex - min(p.Match, st.LastIndex))})
 			}
 		}
 	}

@@ -212,6 +212,8 @@ func (n *Node) Run(ctx context.Context) error {
 	for _, p := range problems {
 		if errors.Is(p, errReplaceState) {
 			p = cmp.Or(n.setStateAside(), p)
+		} else if errors.Is(p, errDiscardState) {
+			p = cmp.Or(n.discardState(), p)
 		}
 		if !errors.Is(p, ErrAgain) || !n.stopRequested() {
 			err = errors.Join(p, err)
@@ -266,7 +268,7 @@ func (n *Node) open() error {
 	options := store.Options{
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: indexCache(n.cfg), OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 		GenerationBodies: -1, // the log keeps its recent entries in memory
-		RetainedLog:      func() int64 { return retainedLogLimit(n.cfg) },
+		RetainedLog:      n.retainedLog,
 		Peers:            n.repairPeers,
 		Memory:           n.cfg.MemoryLimit,
 	}

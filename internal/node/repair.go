@@ -41,6 +41,7 @@ type repairState struct {
 	aside    atomic.Bool            // the state was set aside, and the node has not caught up since
 	replaced atomic.Uint64          // 1 once it has
 	obstacle atomic.Pointer[string] // why the state is not replaced yet
+	discard  discardAttempt
 
 	mu        sync.Mutex
 	granted   string // the last slave that was allowed to replace its state
@@ -177,8 +178,8 @@ func (n *Node) linkRepair() {
 	n.repair.linked.Store(true)
 }
 
-// runRepair handles the damage that the store cannot repair. It returns errReplaceState, or nil when
-// ctx is done.
+// runRepair handles the damage that the store cannot repair. It returns errReplaceState or errDiscardState,
+// or nil when ctx is done.
 func (n *Node) runRepair(ctx context.Context) error {
 	kept, logged := n.repair.aside.Load(), ""
 	var nextConfirmation time.Time
@@ -213,6 +214,10 @@ func (n *Node) runRepair(ctx context.Context) error {
 			}
 		case n.logOverflows(&st):
 			n.replica.Leave(fmt.Errorf("the log cannot be truncated: %w", n.store.Failed()))
+		case n.stateBlocksSnapshot(&st):
+			if n.mayDiscardState(ctx, &st) {
+				return errDiscardState
+			}
 		case kept && st.Table != nil && st.Leader != 0 && st.Behind+st.Damage == "" && n.store.Failed() == nil:
 			if n.repair.aside.Swap(false) {
 				n.repair.replaced.Store(1)

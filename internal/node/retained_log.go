@@ -9,3 +9,12 @@ import "github.com/quorate/quorate/internal/config"
 func retainedLogLimit(cfg *config.Config) int64 {
 	return min(cfg.Store.RetainedLogSize, cfg.Usage.Store/8)
 }
+
+// retainedLog implements store.Options.RetainedLog. Retained segments are not compressed and hold consumed
+// messages, so they give way on a tight disk.
+func (n *Node) retainedLog() int64 {
+	if n.space.tight.Load() {
+		return 0
+	}
+	return retainedLogLimit(n.cfg)
+}

@@ -149,7 +149,7 @@ func members(st replica.Status) []console.Member {
 		m := console.Member{Seat: s.Name, Address: s.Address, Vacant: s.Vacant, Learning: s.Learner != 0 || st.Joining != 0 && replica.ID(s.ID) == st.Joining}
 		id := replica.ID(s.ID)
 		if id == st.ID {
-			m.Up, m.Position, m.Unfit = true, uint64(last), st.Unfit
+			m.Up, m.Position, m.Unfit, m.Obstacle = true, uint64(last), st.Unfit, st.Obstacle
 			m.Flush, m.Slow = st.Flush.Microseconds(), st.Slow
 			m.Diverged = errors.Is(st.Failed, replica.ErrDiverged)
 			m.Role = memberRole(st.Role, id, st)
@@ -166,7 +166,7 @@ func members(st replica.Status) []console.Member {
 			m.Flush, m.Slow = p.Flush.Microseconds(), p.Slow
 			m.Learning = m.Learning || p.Up && (p.Outdated || st.Role == replica.Leader && p.Behind)
 			if p.Up {
-				m.Role = memberRole(p.Role, id, st)
+				m.Role, m.Obstacle = memberRole(p.Role, id, st), p.Obstacle
 			} else {
 				m.SilentFor = p.Heard.Milliseconds()
 			}

@@ -152,9 +152,9 @@ func (n *Node) hashCheckpoint(ctx context.Context, dir string, rate int64) (stri
 	defer watching.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watching.Go(func() { // the checkpoint keeps the files of messages that are consumed meanwhile
+	watching.Go(func() {
 		for timing.Sleep(ctx, time.Second) == nil {
-			if n.space.available.Load() <= 0 {
+			if n.mustGiveWay(dir) {
 				cancel(errors.New("the disk is nearly full"))
 			}
 		}

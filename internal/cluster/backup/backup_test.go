@@ -558,33 +558,25 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// Checkpoints are removed when the node's disk becomes nearly full. A checkpoint requested
-// afterward is kept.
-func TestCheckpointsOnFullDisk(t *testing.T) {
+func TestDropCheckpoint(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(10)
-	short := false
-	h.cfg.Short = func() bool { return short }
-	read := func(s Shot) error {
-		f, err := h.Read(t.Context(), s.ID, s.Files[0].Name)
+	dropped, err := h.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	kept, err := h.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.DropCheckpoint(h.cfg.FS.PathJoin(h.cfg.Dir, dropped.ID))
+	for id, want := range map[string]error{dropped.ID: ErrNoShot, kept.ID: nil} {
+		f, err := h.Read(t.Context(), id, kept.Files[0].Name)
 		if err == nil {
 			err = f.Close()
 		}
-		return err
-	}
-	for _, want := range []error{ErrNoShot, nil} {
-		s, err := h.Begin(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		h.tick()
-		if err := read(s); err != nil {
-			t.Error(err)
-		}
-		short = true
-		h.tick()
-		if err := read(s); !errors.Is(err, want) {
-			t.Errorf("on a full disk: %v, want %v", err, want)
+		if !errors.Is(err, want) {
+			t.Errorf("checkpoint %s: %v, want %v", id, err, want)
 		}
 	}
 }

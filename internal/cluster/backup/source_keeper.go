@@ -46,7 +46,6 @@ type KeeperConfig struct {
 	Log    Log
 	About  func() Shot // returns the node's identity: broker, node, cluster and version
 	Near   func() bool // reports whether the node is up to date with the cluster's committed entries
-	Short  func() bool // reports whether the disk is nearly full; may be nil
 	Now    func() time.Time
 	Logger *slog.Logger
 }
@@ -55,8 +54,6 @@ type KeeperConfig struct {
 // backups are reading. It is safe for concurrent use.
 type Keeper struct {
 	cfg KeeperConfig
-
-	lowSpace bool // last result of cfg.Short; used only by Run
 
 	recording sync.Mutex // held while latestFile or readersFile is written; locked before mu
 
@@ -113,20 +110,13 @@ func (k *Keeper) tick() {
 		}
 	}
 	k.expire(func(s *checkpoint) bool { return s.users == 0 && now.Sub(s.used) > checkpointIdle })
-	k.dropOnLowSpace()
 	k.cfg.Log.KeepLog(k.retainAbove(now))
 	k.storeReaders(now)
 }
 
-// dropOnLowSpace removes all checkpoints at the moment when the disk becomes nearly full.
-// Checkpoints pin the space of tables that the store has deleted, and clients need that space more
-// than backups do. A checkpoint that is requested while the disk is already nearly full is kept.
-func (k *Keeper) dropOnLowSpace() {
-	wasLow := k.lowSpace
-	k.lowSpace = k.cfg.Short != nil && k.cfg.Short()
-	if k.lowSpace && !wasLow && k.expire(func(s *checkpoint) bool { return s.files != nil }) > 0 {
-		k.cfg.Logger.Warn("The disk is nearly full: aborting the backups of this node that are in progress")
-	}
+// DropCheckpoint removes the checkpoint in dir, unless it is still being made. Its reader gets ErrNoShot.
+func (k *Keeper) DropCheckpoint(dir string) {
+	k.expire(func(s *checkpoint) bool { return s.dir == dir && s.files != nil })
 }
 
 // mark records the time at which an entry was first seen as the last committed entry.
@@ -160,8 +150,8 @@ func (k *Keeper) retainAbove(now time.Time) wal.Index {
 	return low
 }
 
-// expire removes the checkpoints for which over returns true, and returns their number.
-func (k *Keeper) expire(over func(*checkpoint) bool) int {
+// expire removes the checkpoints for which over returns true.
+func (k *Keeper) expire(over func(*checkpoint) bool) {
 	k.mu.Lock()
 	var old []string
 	for id, s := range k.checkpoints {
@@ -174,7 +164,6 @@ func (k *Keeper) expire(over func(*checkpoint) bool) int {
 	for _, dir := range old {
 		k.remove(dir)
 	}
-	return len(old)
 }
 
 func (k *Keeper) remove(dir string) {

@@ -18,6 +18,7 @@ import (
 // the member will need a snapshot. For a connected member that is catching up, at least
 // CatchUpBytes of log are kept, because the member needs the entries that follow its snapshot.
 // Without those entries it would need another snapshot, and under load it would never catch up.
+// Both amounts give way on a tight disk; see LimitLog.
 //
 // compact never drops entries that the Machine needs. It also keeps the entries that raft does not
 // yet count as applied, because raft scans them for configuration changes when the node starts an
@@ -44,10 +45,13 @@ func (l *loop) compact() {
 // logBytes returns how many bytes of log are kept for members that are down.
 func (l *loop) logBytes() int64 { return l.capToDisk(l.n.cfg.Limits.LogBytes) }
 
-// capToDisk reduces a log size limit if the disk is short of space, by the number of missing bytes.
-// The result is at least one segment.
+// LimitLog sets the most bytes of log that the disk can spare for other members and for readers. It
+// overrides Limits.LogBytes and Limits.CatchUpBytes while it is lower.
+func (n *Node) LimitLog(bytes int64) { n.logCeiling.Store(bytes) }
+
+// capToDisk applies LimitLog to a log size limit. The result is at least one segment.
 func (l *loop) capToDisk(bytes int64) int64 {
-	return max(bytes+min(l.n.disk.Load().Room, 0), l.n.cfg.Limits.SegmentBytes)
+	return max(min(bytes, l.n.logCeiling.Load()), l.n.cfg.Limits.SegmentBytes)
 }
 
 // dropFront drops the log up to and including upTo. A file that cannot be removed only wastes
@@ -125,6 +129,7 @@ func (p *catchUpState) slowest(l *loop) wal.Index {
 	low, first := noIndex, l.n.wal.FirstIndex()
 	near := max(l.n.wal.Tail(l.n.cfg.Limits.LogBytes/2), l.n.wal.LastIndex()-min(maxPromotionLag, l.n.wal.LastIndex())+1) - 1
 	unknown := link.Now()-l.electedAt < checkpointIdle // members may not have reported their positions yet
+	receives := l.n.receivers()
 	l.rn.WithProgress(func(v uint64, _ raft.ProgressType, pr tracker.Progress) {
 		id, at := ID(v), wal.Index(pr.Match)
 		switch {
@@ -138,14 +143,32 @@ func (p *catchUpState) slowest(l *loop) wal.Index {
 			delete(p.snapshotIndex, id)
 			delete(p.snapshots, id)
 		}
-		at = max(at, p.snapshotIndex[id])
-		if !p.near[id] && (at+1 >= first || at == 0 && unknown) {
+		snapshot, sent := p.snapshotIndex[id]
+		able, connected := receives[id]
+		switch at = max(at, snapshot); {
+		case p.near[id], connected && !able, !connected && !sent: // LogBytes applies
+		case at+1 >= first, at == 0 && unknown:
 			low = min(low, at)
+		case l.checkpoints.current != nil: // the member is about to receive it
+			low = min(low, l.checkpoints.current.index)
 		}
 	})
-	low = min(low, l.checkpoints.needed())
 	if low == noIndex || p.inherited+1 < first {
 		p.inherited = noIndex
 	}
 	return min(low, p.inherited)
+}
+
+// receivers reports for each connected peer whether it can catch up: it has not failed, and has not
+// refused a snapshot.
+func (n *Node) receivers() map[ID]bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	able := make(map[ID]bool, len(n.mu.peers))
+	for id, q := range n.mu.peers {
+		if q.up {
+			able[id] = q.report.Disk.Room >= 0 && q.report.Obstacle == ""
+		}
+	}
+	return able
 }

@@ -113,3 +113,49 @@ func TestLogOfAFastSender(t *testing.T) {
 		}
 	})
 }
+
+// expectShortLogs writes 150 KB through l, and fails the test if the log of one of the hosts grows beyond 80 KB.
+func (c *cluster) expectShortLogs(l *host, hosts ...*host) {
+	c.t.Helper()
+	left := 150
+	c.load(l, 20*time.Millisecond, func() bool {
+		for _, h := range hosts {
+			if limit := int64(80 << 10); h.node.LogSize() > limit {
+				c.t.Fatalf("the log of %s has %d bytes, want at most %d", h.name, h.node.LogSize(), limit)
+			}
+		}
+		left--
+		return left < 0
+	})
+}
+
+// LogBytes applies from the moment at which a member stops, also if it was the leader.
+func TestLogForAStoppedMember(t *testing.T) {
+	for _, role := range []Role{Follower, Leader} {
+		inCluster(t, 3, func(_ *testing.T, c *cluster) {
+			for _, h := range c.hosts {
+				h.tweak = func(cfg *Config) { cfg.Limits.SegmentBytes, cfg.Limits.LogBytes = 8<<10, 24<<10 }
+			}
+			c.bootstrap()
+			c.converge()
+			stopped := c.leader()
+			if role == Follower {
+				stopped = others(c, stopped)[0]
+			}
+			stopped.close()
+			c.expectShortLogs(c.leader(), others(c, stopped)...)
+		})
+	}
+}
+
+// The log for a slave that loads a snapshot gives way to LimitLog.
+func TestLimitLog(t *testing.T) {
+	inCluster(t, 3, func(_ *testing.T, c *cluster) {
+		l, s := newLaggingSlave(c, false, 15*time.Second)
+		l.node.LimitLog(32 << 10)
+		s.start()
+		c.eventually("the slave loads the snapshot", func() bool { return s.begun.Load() > 0 })
+		c.expectShortLogs(l, l)
+		c.converge()
+	})
+}

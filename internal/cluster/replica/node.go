@@ -58,6 +58,7 @@ type Node struct {
 	edge        atomic.Pointer[Edge]       // see SetEdge
 	unrepaired  atomic.Bool
 	retainAbove atomic.Uint64 // see KeepLog
+	logCeiling  atomic.Int64  // see LimitLog
 
 	flushes, commits Histogram // see Latencies
 
@@ -126,6 +127,7 @@ func Open(cfg Config) (*Node, error) {
 	n.serving.Store(new(string))
 	n.edge.Store(new(Edge))
 	n.KeepLog(noIndex)
+	n.LimitLog(spaceUnknown)
 	n.lease.init()
 	if err := n.open(); err != nil {
 		n.stop()

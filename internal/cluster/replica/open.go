@@ -18,9 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// dirStaging holds the snapshot that is being received. It survives restarts, so that a transfer
-// can resume.
-const dirStaging = "staging"
+const dirStaging = disk.StagingDir
 
 // startState is the state from which raft starts.
 type startState struct {

@@ -39,6 +39,7 @@ type report struct {
 	Commit        wal.Index
 	Unrepaired    bool     // see SetUnrepaired
 	Lost          Position // see watermark.Lost
+	Obstacle      string   // see Status
 
 	Flush, RoundTrip time.Duration // see Status
 
@@ -103,7 +104,7 @@ func (r *report) encode() []byte {
 	for _, v := range [...]uint64{r.Lost.Term, uint64(r.Lost.Index), uint64(r.Flush), uint64(r.RoundTrip), uint64(r.Sent), uint64(r.Echo), r.Edge.Discarded} {
 		b = binary.AppendUvarint(b, v)
 	}
-	return b
+	return appendText(b, r.Obstacle)
 }
 
 // decodeReport ignores the fields that a later version appends. With errShortReport, it returns the
@@ -133,6 +134,9 @@ func decodeReport(p []byte) (report, error) {
 	r.Flush, r.RoundTrip = time.Duration(min(d.Uvarint(), uint64(time.Hour))), time.Duration(min(d.Uvarint(), uint64(leaseDuration)))
 	r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
 	r.Edge.Discarded = d.Uvarint()
+	if len(d.B) > 0 { // the field is optional
+		r.Obstacle = d.Text()
+	}
 	if d.Bad {
 		return r, errShortReport
 	}
@@ -147,7 +151,7 @@ func (l *loop) report() {
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
 		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(), Lost: lost,
-		Flush: v.Flush, RoundTrip: v.RoundTrip, Sent: link.Now(),
+		Flush: v.Flush, RoundTrip: v.RoundTrip, Sent: link.Now(), Obstacle: v.Obstacle,
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -16,22 +16,35 @@ import (
 )
 
 const (
-	checkpointIdle  = 30 * time.Second // how long an unused checkpoint is kept
+	checkpointIdle  = 30 * time.Second // how long a checkpoint is offered after its creation
 	checkpointRetry = 5 * time.Second  // delay before a failed checkpoint is retried
 )
 
 // A checkpoint is a copy of the Machine's state that can be sent as a snapshot.
 type checkpoint struct {
-	dir       string
-	index     wal.Index
-	term      uint64
-	conf      *pb.ConfState
-	users     int           // number of transfers that read it
-	idle      time.Duration // link.Now() when it was created or last used
-	delivered bool          // all transfers succeeded, so no log is kept for a further transfer
-	size      int64         // total size of its files
-	free      int64         // half the free disk space when it was created; 0 if unknown
-	segments  bool          // it contains linked log segments
+	dir     string
+	index   wal.Index
+	term    uint64
+	conf    *pb.ConfState
+	users   int           // number of transfers that read it
+	created time.Duration // link.Now()
+	size    int64         // total size of its files
+	free    int64         // half the free disk space when it was created; 0 if unknown
+
+	ctx    context.Context // of its transfers; nil if it has had none since stop
+	cancel context.CancelFunc
+}
+
+// stale reports whether c is too old for a further transfer. The state may have shrunk since, so a slave
+// that fails repeatedly must not keep the same checkpoint in use.
+func (c *checkpoint) stale() bool { return link.Now()-c.created >= checkpointIdle }
+
+// stop cancels the transfers of c.
+func (c *checkpoint) stop() {
+	if c.ctx != nil {
+		c.cancel()
+		c.ctx = nil
+	}
 }
 
 // checkpoints manages the leader's checkpoints. The loop owns them, and the applier creates them.
@@ -43,28 +56,30 @@ type checkpoints struct {
 	making  bool
 	next    time.Duration // link.Now() before which no checkpoint is created
 	count   int
-	cancel  context.CancelFunc // cancels the transfers of this term
-	ctx     context.Context
 }
 
 func (s *checkpoints) init(n *Node) { s.n = n }
 
 // snapshot implements raft's Storage.Snapshot. It returns the current checkpoint if that is usable,
 // and otherwise requests a new one.
+func (l *loop) snapshot() (*pb.Snapshot, error) {
+	c := l.checkpoints.current
+	if c == nil || c.stale() || !l.continues(c) {
+		l.checkpoints.wanted = true
+		return nil, raft.ErrSnapshotTemporarilyUnavailable
+	}
+	index, term := uint64(c.index), c.term
+	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: &index, Term: &term}}, nil
+}
+
+// continues reports whether a slave can follow the log from c.
 //
 // The checkpoint must not predate the last configuration change, because a learner ignores a
 // snapshot whose membership does not include the learner [M7]. The log must also still contain the
 // entries after the checkpoint, and its retention limit must leave room for the entries that arrive
 // during the transfer.
-func (l *loop) snapshot() (*pb.Snapshot, error) {
-	c := l.checkpoints.current
-	if c == nil || c.index < l.confIndex || c.index+1 < l.n.wal.FirstIndex() || l.outdated(c) {
-		l.checkpoints.wanted = true
-		return nil, raft.ErrSnapshotTemporarilyUnavailable
-	}
-	c.idle = link.Now()
-	index, term := uint64(c.index), c.term
-	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: &index, Term: &term}}, nil
+func (l *loop) continues(c *checkpoint) bool {
+	return c.index >= l.confIndex && c.index+1 >= l.n.wal.FirstIndex() && !l.outdated(c)
 }
 
 // outdated reports whether a new checkpoint should replace c, because the entries after c take more
@@ -111,7 +126,7 @@ func (n *Node) checkpoint(dir string) (c *checkpoint, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c = &checkpoint{dir: dir, index: index, term: term, conf: conf, idle: link.Now()}
+	c = &checkpoint{dir: dir, index: index, term: term, conf: conf, created: link.Now()}
 	return c, c.measure(n)
 }
 
@@ -120,7 +135,6 @@ func (c *checkpoint) measure(n *Node) error {
 	files, err := n.listFiles(c.dir, "")
 	for _, f := range files {
 		c.size += f.size
-		c.segments = c.segments || strings.HasSuffix(f.name, wal.LinkExt)
 	}
 	if usage, known := disk.DiskUsage(n.fs, c.dir); known {
 		c.free = int64(usage.AvailBytes / 2)
@@ -142,7 +156,7 @@ func (s *checkpoints) made(l *loop, c *checkpoint, err error) {
 	s.expire()
 }
 
-// expire removes checkpoints that are unused and either superseded or idle.
+// expire removes checkpoints that are unused and either superseded or stale.
 func (s *checkpoints) expire() {
 	kept := s.old[:0]
 	for _, c := range s.old {
@@ -153,13 +167,14 @@ func (s *checkpoints) expire() {
 		}
 	}
 	s.old = kept
-	if c := s.current; c != nil && c.users == 0 && link.Now()-c.idle > checkpointIdle {
+	if c := s.current; c != nil && c.users == 0 && c.stale() {
 		s.current = nil
 		s.remove(c)
 	}
 }
 
 func (s *checkpoints) remove(c *checkpoint) {
+	c.stop()
 	s.n.snapshotTasks.Go(func() {
 		if err := s.n.fs.RemoveAll(c.dir); err != nil {
 			s.n.log.Warn("Cannot remove a snapshot", "dir", c.dir, "error", err)
@@ -167,28 +182,38 @@ func (s *checkpoints) remove(c *checkpoint) {
 	})
 }
 
-// needed returns the log retention index for slaves that are receiving a snapshot or are about to.
-func (s *checkpoints) needed() wal.Index {
-	low := noIndex
-	for _, c := range append([]*checkpoint{s.current}, s.old...) {
-		if c != nil && !c.delivered {
-			low = min(low, c.index)
-		}
+// all returns the checkpoints that exist.
+func (s *checkpoints) all() []*checkpoint {
+	if s.current == nil {
+		return s.old
 	}
-	return low
+	return append(slices.Clip(s.old), s.current)
 }
 
 // end cancels the snapshot transfers of this term.
 func (s *checkpoints) end() {
-	if s.cancel != nil {
-		s.cancel()
-		s.cancel = nil
+	for _, c := range s.all() {
+		c.stop()
 	}
 }
 
-// discard drops the current checkpoint because a slave has refused it or cannot use it. Otherwise
-// the slave's requests would keep that checkpoint in use forever. The delay gives the Machine time to
-// release its linked segments before the next checkpoint.
+// DropCheckpoint cancels the transfers of the outgoing snapshot in dir and removes it, if there is one.
+// The slave keeps the files that it has received, and continues with a newer snapshot.
+func (n *Node) DropCheckpoint(dir string) {
+	n.inbox.call(func(l *loop) {
+		s := &l.checkpoints
+		for _, c := range s.all() {
+			if c.dir == dir {
+				c.stop()
+			}
+		}
+		if s.current != nil && s.current.dir == dir {
+			s.discard()
+		}
+	})
+}
+
+// discard drops the current checkpoint. The next one is delayed, so that its cause may have passed.
 func (s *checkpoints) discard() {
 	s.old, s.current = append(s.old, s.current), nil
 	s.next = link.Now() + checkpointRetry
@@ -203,13 +228,12 @@ func (l *loop) sendSnapshot(m *pb.Message) {
 		l.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
 		return
 	}
-	if l.checkpoints.cancel == nil {
-		l.checkpoints.ctx, l.checkpoints.cancel = context.WithCancel(l.n.stopping)
+	if c.ctx == nil {
+		c.ctx, c.cancel = context.WithCancel(l.n.stopping)
 	}
 	c.users++
-	c.delivered = false
 	l.catchUp.snapshotIndex[to] = c.index
-	ctx, n := l.checkpoints.ctx, l.n
+	ctx, n := c.ctx, l.n
 	n.snapshotTasks.Go(func() {
 		err := n.streamCheckpoint(ctx, m, c.dir)
 		if err != nil {
@@ -221,11 +245,6 @@ func (l *loop) sendSnapshot(m *pb.Message) {
 
 func (l *loop) snapshotSent(to ID, c *checkpoint, err error) {
 	c.users--
-	c.delivered = c.users == 0 && err == nil
-	c.idle = link.Now()
-	if errors.Is(err, errRefused) && c.segments && c == l.checkpoints.current {
-		l.checkpoints.discard() // a checkpoint without the segments may fit on the slave's disk
-	}
 	if errors.Is(err, errUnusable) && c == l.checkpoints.current && l.leaderTerm != nil {
 		l.checkpoints.discard() // it keeps a damaged file even after the Machine's repair
 		if l.n.cfg.Suspect != nil {

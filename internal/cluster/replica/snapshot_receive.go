@@ -220,7 +220,10 @@ func (d *download) begin() error {
 			missing += f.size
 		}
 	}
-	return n.checkSpace(missing)
+	if err := n.checkSpace(missing); err != nil {
+		return d.noSpace(err)
+	}
+	return nil
 }
 
 // reply sends the list of staged files. Computing their fingerprints can take a long time, so the

@@ -6,14 +6,38 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/storage/disk"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // incoming is the state of the snapshot that this node is receiving, if any.
 type incoming struct {
 	busy      chan struct{} // closed when the staging directory is released; nil if it is free
 	lastError string        // why the last snapshot failed; empty if it succeeded
+	refused   Refusal       // valid with lastError
 	fetching  bool          // a snapshot is being received or prepared
 	staged    bool          // the staging directory may contain files
+}
+
+// A Refusal describes a snapshot for which a node had no space, and whose last entry the node lacks.
+type Refusal struct {
+	Bytes      int64 // free space that the snapshot needs on a node without a state; 0 if there is no refusal
+	Replayable bool  // the log is complete, so the node would rebuild its state if it discarded it
+}
+
+// A spaceError is errNoSpace with a Refusal.
+type spaceError struct {
+	error
+	Refusal
+}
+
+func (e *spaceError) Unwrap() error { return e.error }
+
+// obstacle returns why the node cannot receive a snapshot, unless it is trying again.
+func (in *incoming) obstacle() (string, Refusal) {
+	if in.fetching {
+		return "", Refusal{}
+	}
+	return in.lastError, in.refused
 }
 
 // claimStaging claims the staging directory and returns nil. If the directory is in use, it returns
@@ -42,12 +66,16 @@ func (n *Node) releaseStaging(err error) {
 
 // setReceiveError records why a snapshot cannot be received. A nil error clears the reason.
 func (n *Node) setReceiveError(err error) {
-	text := ""
+	text, refused := "", Refusal{}
 	if err != nil {
 		text = err.Error()
 	}
+	if full, ok := errors.AsType[*spaceError](err); ok {
+		refused = full.Refusal
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.mu.incoming.refused = refused
 	if n.mu.incoming.lastError != text {
 		n.mu.incoming.lastError = text
 		n.notifyLocked()
@@ -68,7 +96,7 @@ func (l *loop) unstage() {
 	})
 }
 
-// removeStaleStaging removes the files of an interrupted transfer that will not resume, because
+// removeStaleStaging removes the files and the error of an interrupted transfer that will not resume, because
 // this node has caught up from the log or has become leader.
 func (l *loop) removeStaleStaging() {
 	n := l.n
@@ -76,9 +104,9 @@ func (l *loop) removeStaleStaging() {
 		return
 	}
 	n.mu.Lock()
-	staged := n.mu.incoming.staged && n.mu.incoming.busy == nil
+	stale := n.mu.incoming.staged || n.mu.incoming.lastError != ""
 	n.mu.Unlock()
-	if staged && n.claimStaging() == nil {
+	if stale && n.claimStaging() == nil {
 		n.snapshotTasks.Go(func() {
 			n.clearStaging()
 			n.releaseStaging(nil)
@@ -111,6 +139,17 @@ func (n *Node) checkSpace(bytes int64) error {
 	}
 	return fmt.Errorf("%w: %d MB are needed in addition to the current state, but only %d MB are free in %s",
 		errNoSpace, need>>20, usage.AvailBytes>>20, n.cfg.Dir)
+}
+
+// noSpace adds a Refusal to the error of checkSpace, unless the log has the last entry of the snapshot.
+// That entry may then owe its majority to this node, and the node needs no snapshot.
+func (d *download) noSpace(err error) error {
+	meta, log := d.offer.GetSnapshot().GetMetadata(), d.n.wal
+	term, absent := log.Term(wal.Index(meta.GetIndex()))
+	if errors.Is(absent, wal.ErrCompacted) || absent == nil && term == meta.GetTerm() {
+		return err
+	}
+	return &spaceError{err, Refusal{d.bytes + d.n.cfg.Limits.SegmentBytes, log.FirstIndex() <= bootstrapIndex+1}}
 }
 
 // retryAfter is how long a node delays the master's next attempt after it could not accept a

@@ -71,6 +71,9 @@ type Status struct {
 
 	Preference Preference // see SetPreference
 
+	Obstacle string  // why the node could not receive the snapshot that it needs; empty while it tries again
+	Refusal  Refusal // with Obstacle
+
 	Flush     time.Duration // usual duration of the last log writes; 0 if unknown
 	Slow      bool          // Flush is much longer than on the other nodes
 	Hindered  string        // leader only: its disk has delayed the confirmations for several seconds; otherwise empty
@@ -112,6 +115,7 @@ type PeerStatus struct {
 	// completed. After a replacement, an outdated peer still needs the old voters for an election.
 	Outdated bool
 
+	Obstacle   string     // see Status; empty until the first report on this connection
 	Unrepaired bool       // see SetUnrepaired
 	Preference Preference // see SetPreference; NotPreferred until the first report on this connection
 
@@ -152,6 +156,7 @@ func (n *Node) Status() Status {
 		Table: v.table, Behind: v.behind, Joining: v.joining, Failed: n.mu.failed, Founded: v.founded, Empty: !v.founded && !remains, Remains: !v.founded && remains,
 	}
 	s.Preference = n.mu.preference
+	s.Obstacle, s.Refusal = n.mu.incoming.obstacle()
 	s.Flush, s.Hindered, s.RoundTrip = n.writer.recent.usual(), v.hindered, min(n.lease.roundTrips.usual(), leaseDuration)
 	if n.mu.refusals.own.current() {
 		s.Refused = n.mu.refusals.own.reason
@@ -202,6 +207,7 @@ func (q *peer) status(id ID) PeerStatus {
 	}
 	if q.reportedAt >= q.since {
 		s.Reads, s.Edge, s.Settings, s.Preference, s.Flush = r.Reads, r.Edge, r.Settings, r.Preference, r.Flush
+		s.Obstacle = r.Obstacle
 	}
 	s.Unrepaired = r.Unrepaired
 	s.Damaged, s.Diverged = r.Condition == conditionDamaged, r.Condition == conditionDiverged
@@ -245,8 +251,7 @@ type Disk struct {
 	Used int64 // bytes used by pending messages
 }
 
-// SetDisk sets this node's disk usage, which other nodes see in PeerStatus. If Room is negative,
-// the node retains less of the log.
+// SetDisk sets this node's disk usage, which other nodes see in PeerStatus.
 func (n *Node) SetDisk(d Disk) {
 	if old := n.disk.Swap(&d); old.Room > 0 != (d.Room > 0) {
 		n.inbox.call(func(l *loop) { l.reportDue = true })

@@ -10,6 +10,8 @@ const (
 	StateDir = "store"
 	// SnapshotDir holds snapshots that are ready to be sent to other nodes. It is emptied at startup.
 	SnapshotDir = "snapshot"
+	// StagingDir holds the snapshot that is being received. It survives restarts, so that a transfer can resume.
+	StagingDir = "staging"
 	// DamagedSuffix is the suffix of a directory that was moved aside until its replacement is complete.
 	DamagedSuffix = ".damaged"
 	// ReplacedSuffix is the suffix of the directory with the data that snapshots with damaged messages have replaced.

@@ -63,7 +63,8 @@ const gap = (millis) => (millis < 10000 ? `${count(millis)} ms` : duration(milli
 const version = (m) => (m.up ? `version ${m.version ?? "unknown"}` : "");
 const neverSeen = 3.6e10; // a longer silence, in milliseconds, means that the last contact is unknown
 const working = (m) => m.up && !m.diverged;
-const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.diverged ? "diverged" : m.learning ? "catching up" : m.role);
+const progress = (m) => (m.obstacle ? "cannot catch up" : m.learning ? "catching up" : m.role);
+const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.diverged ? "diverged" : progress(m));
 
 /**
  * Describes the client connections of a member.
@@ -97,6 +98,7 @@ async function handOver(root) {
 function worries(s, o) {
   return [
     ...(s.ready ? [] : [s.reason]), ...(s.notes ?? []),
+    ...(s.members ?? []).filter((m) => m.obstacle && m.seat !== s.node).map((m) => `${m.seat} cannot catch up: ${m.obstacle}`),
     ...(o?.warnings ?? []).map((w) => w.message),
     ...(o?.blocked ?? []).map((b) => `${b.client || b.connection} has been blocked for ${age(b.since)} while sending to ${b.destination}: ${b.reason}`),
   ].filter((w, i, all) => w && all.indexOf(w) === i);
