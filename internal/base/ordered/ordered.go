@@ -79,8 +79,8 @@ func (l *List[T]) split(block int) {
 	l.blocks[block] = slices.Delete(b, maxBlock/2, maxBlock)
 }
 
-// Remove removes the element that is equal to v, and reports whether there was one.
-func (l *List[T]) Remove(v T) bool {
+// Delete removes the element that is equal to v, and reports whether there was one.
+func (l *List[T]) Delete(v T) bool {
 	block, at, found := l.locate(v)
 	if !found {
 		return false

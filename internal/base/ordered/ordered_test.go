@@ -29,8 +29,8 @@ func TestListAgreesWithASortedSlice(t *testing.T) {
 			if next, ok := l.Seek(v); ok != (at < len(want)) || ok && next != want[at] {
 				t.Fatalf("Seek(%d) returns %d, %v", v, next, ok)
 			}
-			if _, found := l.Find(v); found != has || l.Remove(v) != has {
-				t.Fatalf("Find(%d) reports %v, want %v from it and from Remove", v, found, has)
+			if _, found := l.Find(v); found != has || l.Delete(v) != has {
+				t.Fatalf("Find(%d) reports %v, want %v from it and from Delete", v, found, has)
 			}
 			if has {
 				want = slices.Delete(want, at, at+1)
@@ -62,7 +62,7 @@ func checkList(t *testing.T, l *List[number], want []number, v number, at int) {
 
 func TestSmallListReusesItsMemory(t *testing.T) {
 	var l List[number]
-	if n := testing.AllocsPerRun(100, func() { l.Add(1); l.Remove(1) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { l.Add(1); l.Delete(1) }); n != 0 {
 		t.Errorf("%v allocations for each element, want none", n)
 	}
 }

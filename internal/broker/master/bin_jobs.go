@@ -79,6 +79,7 @@ func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.Qu
 		b.Remove(from.ID, st.Pos)
 		out, err := ms.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) {
 			if err == nil && out.Code == store.Done {
+				ms.scheduler.index.addStored(out.Job, job.Header)
 				ms.scheduler.arrived(store.JobPos{Due: job.Due, ID: out.Job})
 			}
 		})

@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/schedule"
-	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -103,7 +102,7 @@ func (s *scheduler) removeJob(ctx context.Context, op, id string, n store.JobID,
 		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
 			return err
 		}
-		if err := s.jobChange(ctx, op, id, &batch, func() {}); broker.KindOf(err) != broker.KindNotFound {
+		if err := s.jobChange(ctx, op, id, &batch, func() { s.index.removeStored(&j) }); broker.KindOf(err) != broker.KindNotFound {
 			return err
 		}
 	}
@@ -205,7 +204,10 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 		plan.MoveFrom(j.Due, at)
 		var batch store.Batch
 		batch.Fire(store.Fire{Job: n, Due: j.Due, Next: at, Spec: plan.Append(nil)})
-		err = ms.scheduler.jobChange(ctx, op, id, &batch, func() { ms.scheduler.arrived(store.JobPos{Due: at, ID: n}) })
+		err = ms.scheduler.jobChange(ctx, op, id, &batch, func() {
+			ms.scheduler.index.addStored(n, j.Header)
+			ms.scheduler.arrived(store.JobPos{Due: at, ID: n})
+		})
 		if err == nil || broker.KindOf(err) != broker.KindNotFound {
 			return err
 		}
@@ -245,46 +247,6 @@ func jobError(op, id string, err error) error {
 		return broker.Errorf(broker.KindNotFound, op, "scheduled job %q does not exist", id)
 	}
 	return &broker.Error{Kind: broker.KindInternal, Op: op, Detail: id, Err: err}
-}
-
-// jobOfMessage returns the job whose message has the JMSMessageID id, or 0 if there is none. It
-// reads the headers of all jobs, because an index would cost memory for each job.
-//
-// Jobs for which permitted returns an error are skipped; that error is returned if no other job
-// matches. An application can give several messages the same id. If several permitted jobs match,
-// jobOfMessage returns an error.
-func (s *scheduler) jobOfMessage(op, id string, permitted func(*message.Message) error) (store.JobID, error) {
-	if id == "" {
-		return 0, nil
-	}
-	var found store.JobID
-	var denied error
-	spellings, _ := trace.Spellings(id)
-	err := s.eachJob(1, math.MaxInt64, func(page []store.Job) error {
-		for i := range page {
-			j := &page[i]
-			m, err := message.DecodeHeader(j.Header)
-			if err != nil || !slices.Contains(spellings, m.JMSMessageID()) || j.ID == found { // a repeating job may be read twice
-				continue
-			}
-			if err := permitted(m); err != nil {
-				denied = err
-				continue
-			}
-			if found != 0 {
-				return broker.Errorf(broker.KindInvalidArgument, op, "the jobs %s and %s both have the message id %q; use a job id", jobName(found), jobName(j.ID), id)
-			}
-			found = j.ID
-		}
-		return nil
-	})
-	switch {
-	case err != nil:
-		return 0, err
-	case found == 0:
-		return 0, denied
-	}
-	return found, nil
 }
 
 // jobReaders limits the connections that read a page of jobs concurrently. Each reader holds a page

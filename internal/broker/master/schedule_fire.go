@@ -33,6 +33,7 @@ type scheduler struct {
 	wake   chan struct{}
 
 	ids     jobIDs
+	index   jobIndex
 	readers chan struct{} // holds a token for each call of readPage; see jobReaders
 
 	sender  jobSender
@@ -52,6 +53,7 @@ func (s *scheduler) init(ms *master) {
 	s.inFlight, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
 	s.waiting, s.readers = map[waitKey]*waitingJobs{}, make(chan struct{}, jobReaders)
 	s.ids.master, s.ids.lastAtStart = ms, ms.cfg.Store.LastJob()
+	s.index.init(ms)
 	s.c = ms.newConn(broker.ConnInfo{ID: ms.name("ID:scheduler-"), Protocol: "scheduler"}, broker.DiscardOutlet{})
 	s.c.Ctx, s.c.Cancel = ms.ctx, func() {}
 }
@@ -212,7 +214,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 	if s.waitsBehind(waitKey{m.Destination, forDestination}, j.JobPos) || !s.begin(j.JobPos) {
 		return true
 	}
-	o := occurrence{s: s, job: j.JobPos, dest: m.Destination}
+	o := occurrence{s: s, job: j.JobPos, key: s.index.key(m, j.ID), dest: m.Destination}
 	err = o.prepare(j, m, plan)
 	switch {
 	case isJobGone(err):
@@ -259,6 +261,7 @@ func isJobGone(err error) bool {
 type occurrence struct {
 	s    *scheduler
 	job  store.JobPos
+	key  jobKey
 	dest message.Destination // as stored, for a waitKey
 	fire store.Fire
 	send outgoing // msg is nil if nothing is delivered
@@ -458,7 +461,10 @@ func (o *occurrence) applied(_ *op, res store.Result) error {
 	if out.Code != store.Done { // the job was removed or rescheduled in the meantime
 		return nil
 	}
-	if o.fire.Next != 0 {
+	if o.fire.Next == 0 {
+		o.s.index.remove(o.key)
+	} else {
+		o.s.index.add(o.key)
 		o.s.arrived(store.JobPos{Due: o.fire.Next, ID: o.job.ID})
 	}
 	if m := o.unroutable; m != nil {

@@ -318,6 +318,7 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 	case out.Code != store.Done && out.Code != store.NoQueue:
 		return c.notStored(s, out)
 	case s.scheduled != nil:
+		c.master.scheduler.index.add(c.master.scheduler.index.key(s.msg, out.Job))
 		c.master.scheduler.arrived(store.JobPos{Due: s.scheduled.due, ID: out.Job})
 		c.master.trace.scheduled(s.msg, out.Job, c)
 		return nil

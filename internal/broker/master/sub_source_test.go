@@ -46,15 +46,15 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	}
 }
 
-// ordered is an Outlet that checks that deliveries arrive in the order of their IDs. A cumulative
+// An orderChecker is an Outlet that checks that deliveries arrive in the order of their IDs. A cumulative
 // acknowledgement depends on that order.
-type ordered struct {
+type orderChecker struct {
 	mu   sync.Mutex
 	last uint64
 	bad  string
 }
 
-func (o *ordered) Deliver(d *broker.Delivery) {
+func (o *orderChecker) Deliver(d *broker.Delivery) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if d.ID < o.last && o.bad == "" {
@@ -63,12 +63,12 @@ func (o *ordered) Deliver(d *broker.Delivery) {
 	o.last = d.ID
 }
 
-func (o *ordered) Close(error) {}
+func (o *orderChecker) Close(error) {}
 
 // Concurrent deliveries from several shards reach the Outlet in the order of their IDs.
 func TestSeveralShardsDeliverInOrderOfNumbers(t *testing.T) {
 	r := newRig(t, nil)
-	o := &ordered{}
+	o := &orderChecker{}
 	c, err := r.b.Connect(broker.ConnInfo{}, o)
 	if err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func (s *session) forget(u *unsettled) {
 		return
 	}
 	delete(s.unsettled, u.id)
-	u.consumer.unsettled.Remove(u)
+	u.consumer.unsettled.Delete(u)
 	if u.tx == nil {
 		u.count(-1)
 	}

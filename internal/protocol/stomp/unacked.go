@@ -76,12 +76,12 @@ func (s *session) track(u unacked) {
 // untrack undoes track, and reports whether u was still tracked.
 func (s *session) untrack(u unacked) bool {
 	if u.name != nil {
-		s.mu.names.Remove(u.name)
+		s.mu.names.Delete(u.name)
 	}
 	if u.tx == nil {
-		return u.sub.open.Remove(u)
+		return u.sub.open.Delete(u)
 	}
-	return u.sub.staged.Remove(u)
+	return u.sub.staged.Delete(u)
 }
 
 // untrackAll forgets the deliveries of a subscription that has ended, and reports whether it had any.

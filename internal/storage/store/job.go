@@ -94,7 +94,7 @@ func (c *jobChanges) put(id JobID, before, next *Job) (memory int64) {
 		c.byID[id] = d
 		memory += jobDeltaMemory
 	} else if d.current != nil {
-		c.live.Remove(d.current)
+		c.live.Delete(d.current)
 		memory -= d.current.memory()
 	}
 	d.current = next
