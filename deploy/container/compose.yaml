@@ -7,6 +7,7 @@ name: quorate
 x-node: &node
   build: {context: ../.., dockerfile: Containerfile}
   restart: unless-stopped
+  mem_limit: 1g # a node sizes itself to this limit; see docs/production.md
   stop_grace_period: 40s # a master transfers leadership before it stops
   healthcheck: # as in the Containerfile, because an image in the OCI format has none
     test: [CMD, /quorate, status, --ready]

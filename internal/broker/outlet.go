@@ -15,8 +15,15 @@ type Outlet interface {
 }
 
 // MaxUnwritten limits the bytes of deliveries that are not yet written to a connection. It bounds
-// the memory of a client that does not read, whatever its prefetch.
+// the memory of a client that does not read, whatever its prefetch. The limit is lower while all connections
+// together exceed limits.UnwrittenMemory.
 const MaxUnwritten = 1 << 20
+
+// A Streamer is an Outlet that writes to a socket. The large deliveries of all Streamers share the node's budget.
+type Streamer interface {
+	// WriteStalled reports whether the client has stopped reading.
+	WriteStalled() bool
+}
 
 // A Drainer is an Outlet whose client may reconnect before the protocol has read the last requests
 // of the previous connection.

@@ -55,6 +55,7 @@ type Config struct {
 	CheckPeriod time.Duration  // between checks for changed configuration files; 0 disables them
 	Quotas      limits.Quotas  // limits on the objects that clients create; zero fields take their defaults
 	MemoryLimit int64          // bytes; the soft limit for the Go runtime, and the base of memory percentages
+	granted     int64          // bytes; the memory limit of the container or service, or 0
 
 	report *Report
 }

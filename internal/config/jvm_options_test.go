@@ -77,6 +77,10 @@ func TestControlGroups(t *testing.T) {
 		"a container": {map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "536870912\n"}, 512 * mib},
 		"version 1": {map[string]string{"proc/self/cgroup": "3:cpu:/x\n2:memory:/x\n1:name=systemd:/x\n",
 			"sys/fs/cgroup/memory/x/memory.limit_in_bytes": "268435456\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n"}, 256 * mib},
+		"throttled earlier": {map[string]string{
+			"proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/b/memory.max": "268435456\n", "sys/fs/cgroup/a/memory.high": "134217728\n"}, 128 * mib},
+		"version 1 with a hidden parent": {map[string]string{"proc/self/cgroup": "2:hugetlb,memory:/pod/x\n",
+			"sys/fs/cgroup/hugetlb,memory/memory.stat": "cache 1\nhierarchical_memory_limit 268435456\nhierarchical_memsw_limit 1\n"}, 256 * mib},
 		"nothing": {map[string]string{"proc/self/cgroup": "0::/\n"}, 0},
 	} {
 		root := t.TempDir()

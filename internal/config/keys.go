@@ -40,7 +40,7 @@ var nodeKeys = []Key{
 		Type: "path", Without: "`ACTIVEMQ_DATA`; otherwise `data` in `ACTIVEMQ_BASE` or next to the file's `conf` directory; otherwise `data`", set: path(func(t *target) *string { return &t.cfg.DataDir }),
 		Doc: "Data directory of the node. It contains the store, the PID file, the management socket and the log of a background node. The file refers to it as `${activemq.data}`. Two nodes must not share a data directory."},
 	{Name: "broker.memory", Flag: "memory", Env: "QUORATE_MEMORY",
-		Type: "size", Without: "`GOMEMLIMIT`; otherwise `-Xmx` in `ACTIVEMQ_OPTS`, or 90% of the memory limit of the container or service, whichever is less; otherwise 320 mb",
+		Type: "size", Without: "`GOMEMLIMIT`; otherwise `-Xmx` in `ACTIVEMQ_OPTS`, or [a half to two thirds](../production.md#memory) of the memory limit of the container or service, whichever is less; otherwise 320 mb",
 		set: size(func(t *target) *int64 { return &t.cfg.MemoryLimit }, 64*mib, tib),
 		Doc: "Soft memory limit of the process. The limit is passed to the Go runtime, and `percentOfJvmHeap` is a percentage of it. Below 320 mb, the defaults of most other memory sizes shrink in proportion; `quorate config check` prints them. `GOMEMLIMIT` accepts only units such as `512MiB`."},
 	{Name: "broker.socket", Flag: "socket", Env: "QUORATE_SOCKET",

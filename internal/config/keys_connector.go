@@ -42,7 +42,7 @@ var connectorKeys = []Key{
 		Doc: "Maximum number of producers per OpenWire or AMQP connection. A STOMP connection has at most one. 0 selects the default in [limits.md](limits.md)."},
 	{Name: "connector.maxFrameSize", XML: []string{pathOption + "wireFormat.maxFrameSize", pathOption + "wireFormat.maxDataLength"},
 		Type: "size", Default: "100 mb", set: size(func(t *target) *int64 { return &t.conn.MaxFrameSize }, kib, 2*gib),
-		Doc: "Maximum size of a frame from a client. Each incoming frame is held in memory while it is received."},
+		Doc: "Maximum size of a frame from a client. Each incoming frame is held in memory while it is received. A node with little memory has a [lower limit](limits.md)."},
 	{Name: "connector.connectAttemptTimeout", XML: []string{pathOption + "transport.connectAttemptTimeout"},
 		Type: "duration", Default: "30s", set: duration(func(t *target) *time.Duration { return &t.conn.ConnectTimeout }, 0, time.Hour),
 		Doc: "Time limit for a client to send its first complete frame."},

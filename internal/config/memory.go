@@ -31,12 +31,16 @@ func (l *loader) divideMemory() {
 	}
 }
 
+// LargestFrame returns the size in bytes above which the node has no memory for a message.
+func (c *Config) LargestFrame() int64 { return limits.LargestFrame(c.MemoryLimit, c.granted) }
+
 // MemoryTable returns lines that show how a node divides broker.memory.
 func (c *Config) MemoryTable() []string {
 	buffers, sum := c.memoryRows(limits.Buffers)
 	ceilings, _ := c.memoryRows(limits.Ceilings)
 	return slices.Concat(
-		[]string{fmt.Sprintf("broker.memory is %s; buffers and caches take up to %s, plus three large messages:", formatWholeMB(c.MemoryLimit), formatWholeMB(sum))}, buffers,
+		[]string{fmt.Sprintf("broker.memory is %s; buffers and caches take up to %s, plus a few messages of up to %s:",
+			formatWholeMB(c.MemoryLimit), formatWholeMB(sum), formatWholeMB(min(c.LargestFrame(), limits.OneMessage.Base)))}, buffers,
 		[]string{"clients can take the node beyond broker.memory, because these limits come on top:"}, ceilings)
 }
 
@@ -46,6 +50,8 @@ func (c *Config) memoryRows(shares []limits.Share) (rows []string, sum int64) {
 		switch {
 		case s.Key != "":
 			size, use = *c.memoryField(s), use+" ("+s.Key+")"
+		case s == limits.ConversionMemory:
+			size = limits.Conversion(c.MemoryLimit, c.LargestFrame())
 		case s == limits.ObjectMemory:
 			size = c.Quotas.WithDefaults(c.MemoryLimit).ObjectBytes
 		}

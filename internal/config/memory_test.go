@@ -25,7 +25,7 @@ func TestConfiguredSizesOverrideTheMemoryTable(t *testing.T) {
 		t.Errorf("usage %+v, cache %d", u, cfg.Store.CacheSize)
 	}
 	table := strings.Join(cfg.MemoryTable(), "\n")
-	for _, want := range []string{"take up to 156 mb", " 20 mb  recent log entries", " 32 mb  unsent log entries", "208 mb  conversion", "128 mb  open transactions (usage.transactionLimit)"} {
+	for _, want := range []string{"take up to 156 mb", " 20 mb  recent log entries", " 32 mb  unsent log entries", "messages of up to 50 mb", "108 mb  conversion", "128 mb  open transactions (usage.transactionLimit)"} {
 		if !strings.Contains(table, want) {
 			t.Errorf("the table lacks %q:\n%s", want, table)
 		}

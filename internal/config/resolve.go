@@ -316,8 +316,8 @@ func (l *loader) rebind(scheme string, to bindOverride) {
 // limits turns percentages into bytes.
 func (l *loader) limits() {
 	cfg, p := l.target.cfg, l.target.percents
-	if cfg.MemoryLimit == 0 {
-		cfg.MemoryLimit = memoryLimit(l.heap)
+	if cfg.granted = cgroupMemoryLimit("/"); cfg.MemoryLimit == 0 {
+		cfg.MemoryLimit = memoryLimit(l.heap, cfg.granted)
 	}
 	l.reportOverriddenHeap()
 	l.divideMemory()

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,19 +13,17 @@ import (
 	"github.com/quorate/quorate/internal/base/platform"
 )
 
-// memoryLimit returns the memory limit of the process. GOMEMLIMIT takes precedence. Otherwise the
-// limit is the smaller of the Java heap size and 90% of the cgroup limit. Without either, it is
-// limits.BaseMemory.
-func memoryLimit(heap int64) int64 {
+// memoryLimit returns the default of broker.memory. GOMEMLIMIT takes precedence. Otherwise the limit is the smaller of the Java
+// heap size and what fits into granted, the limit of the control group. Without either, it is limits.BaseMemory.
+func memoryLimit(heap, granted int64) int64 {
 	if n := limits.ProcessMemory(); n > 0 && n < math.MaxInt64 {
 		return n
 	}
-	granted := cgroupMemoryLimit("/")
 	switch {
 	case granted > 0 && heap > 0:
-		return min(heap, granted/10*9)
+		return min(heap, limits.DefaultMemory(granted))
 	case granted > 0:
-		return granted / 10 * 9
+		return limits.DefaultMemory(granted)
 	case heap > 0:
 		return heap
 	}
@@ -32,7 +32,8 @@ func memoryLimit(heap int64) int64 {
 
 // cgroupMemoryLimit returns the lowest memory limit of this process's control groups, or 0 if there
 // is none. A container sees its own group as the root. A systemd service is several levels below
-// the root, and each level may have a limit. root is "/" except in tests.
+// the root, and each level may have a limit. The kernel throttles a process above memory.high, so that is a
+// limit too. root is "/" except in tests.
 func cgroupMemoryLimit(root string) int64 {
 	raw, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
@@ -42,16 +43,18 @@ func cgroupMemoryLimit(root string) int64 {
 	for line := range strings.Lines(string(raw)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		controllers, group, _ := strings.Cut(rest, ":")
-		mount, file := "sys/fs/cgroup", "memory.max"
+		mount, files := "sys/fs/cgroup", []string{"memory.max", "memory.high"}
 		if controllers != "" { // cgroup v1
-			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		}
-		if controllers != "" && controllers != "memory" {
-			continue
+			if !slices.Contains(strings.Split(controllers, ","), "memory") {
+				continue
+			}
+			mount, files = "sys/fs/cgroup/"+controllers, []string{"memory.limit_in_bytes", "memory.stat"}
 		}
 		for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
-			if n := limitIn(filepath.Join(root, mount, dir, file)); n > 0 && (lowest == 0 || n < lowest) {
-				lowest = n
+			for _, file := range files {
+				if n := limitIn(filepath.Join(root, mount, dir, file)); n > 0 {
+					lowest = min(cmp.Or(lowest, n), n)
+				}
 			}
 			if dir == filepath.Dir(dir) {
 				break
@@ -61,12 +64,18 @@ func cgroupMemoryLimit(root string) int64 {
 	return lowest
 }
 
+// limitIn returns the limit in a file of a control group, or 0. The statistics of cgroup v1 include the limit of the
+// parents that a container cannot see.
 func limitIn(file string) int64 {
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		return 0
 	}
-	n, err := strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 64)
+	text := string(raw)
+	if _, inherited, found := strings.Cut(text, "hierarchical_memory_limit "); found {
+		text, _, _ = strings.Cut(inherited, "\n")
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil || n >= 1<<50 { // no limit: a huge number in cgroup v1, "max" in v2
 		return 0
 	}

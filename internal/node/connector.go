@@ -131,7 +131,7 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return mqtt.Serve(ctx, conn, set.broker, opts) }), mqtt.Begins, nil}, nil
 	case "tcp":
 		opts := openwire.Options{
-			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, Now: n.env.Now, MaxFrame: int(cfg.MaxFrameSize), Logger: n.log,
+			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, Now: n.env.Now, MaxFrame: n.maxFrame(cfg), Logger: n.log,
 			Inactivity: inactivityOption(cfg.Inactivity), InitialDelay: cfg.InitialDelay, Loose: !cfg.TightEncoding, NoCache: !cfg.Cache, Newest: cfg.Version, Oldest: cfg.OldestVersion, Steal: cfg.Steal, UserIDs: n.cfg.Messaging.UserIDs,
 			MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
 		}
@@ -150,6 +150,11 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 	return protocol{}, fmt.Errorf("connector %s: protocol %q is not supported: use stomp, tcp, amqp, mqtt or ws", cfg.Name, name)
 }
 
+// maxFrame returns the size in bytes of the largest message that a connector accepts.
+func (n *Node) maxFrame(cfg config.Connector) int {
+	return int(min(cfg.MaxFrameSize, n.cfg.LargestFrame()))
+}
+
 // inactivityOption converts a configured inactivity timeout to an option, in which 0 selects the
 // default and a negative value means never.
 func inactivityOption(configured *time.Duration) time.Duration {
@@ -162,7 +167,7 @@ func inactivityOption(configured *time.Duration) time.Duration {
 func (n *Node) amqpOptions(cfg config.Connector, set *connectorSet) amqp.Options {
 	return amqp.Options{
 		BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, UserIDs: n.cfg.Messaging.UserIDs, Steal: cfg.Steal, Logger: n.log,
-		WithoutSASL: cfg.WithoutSASL, Inactivity: inactivityOption(&cfg.IdleTimeout), MaxFrame: int(cfg.MaxAMQPFrame), MaxMessage: int(cfg.MaxFrameSize), Credit: cfg.ProducerCredit, Transformer: cfg.Transformer,
+		WithoutSASL: cfg.WithoutSASL, Inactivity: inactivityOption(&cfg.IdleTimeout), MaxFrame: int(cfg.MaxAMQPFrame), MaxMessage: n.maxFrame(cfg), Credit: cfg.ProducerCredit, Transformer: cfg.Transformer,
 		MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
 		UnsettledBytes: int(limits.UnsettledMemory.Of(n.cfg.MemoryLimit)),
 	}
@@ -172,7 +177,7 @@ func (n *Node) stompOptions(cfg config.Connector, set *connectorSet) stomp.Optio
 	return stomp.Options{
 		// Client libraries check this header for "ActiveMQ" before they use its extensions, such as
 		// durable subscriptions.
-		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: set.leased, Now: n.env.Now, Grace: cfg.HeartBeatGrace, MaxBody: int(cfg.MaxFrameSize), Logger: n.log,
+		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: set.leased, Now: n.env.Now, Grace: cfg.HeartBeatGrace, MaxBody: n.maxFrame(cfg), Logger: n.log,
 		UserIDs:   n.cfg.Messaging.UserIDs,
 		HeartBeat: [2]time.Duration{time.Duration(cfg.HeartBeat[0]) * time.Millisecond, time.Duration(cfg.HeartBeat[1]) * time.Millisecond},
 		Steal:     cfg.Steal, MaxConsumers: cfg.MaxConsumers, WriteTimeout: cfg.WriteTimeout,
@@ -182,7 +187,7 @@ func (n *Node) stompOptions(cfg config.Connector, set *connectorSet) stomp.Optio
 func (n *Node) mqttOptions(cfg config.Connector, set *connectorSet) mqtt.Options {
 	return mqtt.Options{
 		Clients: set.mqttClientsOf(cfg),
-		Leased:  set.leased, Now: n.env.Now, MaxPacket: int(cfg.MaxFrameSize), Logger: n.log, UserIDs: n.cfg.Messaging.UserIDs,
+		Leased:  set.leased, Now: n.env.Now, MaxPacket: n.maxFrame(cfg), Logger: n.log, UserIDs: n.cfg.Messaging.UserIDs,
 		Refuse: cfg.KeepIDs, MaxConsumers: cfg.MaxConsumers, WriteTimeout: cfg.WriteTimeout, KeepAlive: cfg.KeepAlive,
 		Prefetch: max(cfg.Prefetch, 0), VirtualTopics: cfg.VirtualTopics, DollarTopics: cfg.DollarTopics,
 	}

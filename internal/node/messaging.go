@@ -46,6 +46,7 @@ func brokerLimits(cfg *config.Config) master.Limits {
 	l.Quotas, l.Handover = &quotas, cmp.Or(u.Handover, -1)
 	if cfg.MemoryLimit > 0 {
 		l.Budget = budget.New(cfg.MemoryLimit)
+		l.Budget.LimitMessages(cfg.LargestFrame())
 	}
 	if u.FailIfNoSpace {
 		l.SendTimeout = -1

@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 )
 
 // memoryCap is the resident memory that a node may reach, in bytes. Each test fails if the kernel's record of the
-// node's peak is higher. The kernel does not enforce the cap: a control group needs privileges, and RLIMIT_DATA also
+// node's peak is higher. Only TestContainer can make the kernel enforce the cap: a control group needs privileges, and RLIMIT_DATA also
 // counts memory that the node has returned.
 const memoryCap = 512 << 20
 
@@ -33,10 +34,19 @@ type node struct {
 	pid          int
 	address, web string
 	log          string // path
-	conns        []io.Closer
+	args         []string
+	cmd          *exec.Cmd
+
+	dialing sync.Mutex // lets several goroutines call dial
+	conns   []io.Closer
 }
 
 func start(t *testing.T) *node {
+	return startWith(t, func(args []string) []string { return append(args, "--memory", "320mb") }, "")
+}
+
+// startWith starts a node whose command line wrap has completed. query has the options of its connector.
+func startWith(t *testing.T, wrap func(args []string) []string, query string) *node {
 	binary := os.Getenv("QUORATE_LIMITS")
 	if binary == "" {
 		t.Skip("run by `make suite NAME=limits`")
@@ -47,17 +57,11 @@ func start(t *testing.T) *node {
 	n := &node{t: t, address: fmt.Sprint("127.0.0.1:", ports[0]), web: fmt.Sprint("127.0.0.1:", ports[1]), log: filepath.Join(dir, "log")}
 	file := filepath.Join(dir, "activemq.xml")
 	check(t, os.WriteFile(file, fmt.Appendf(nil, `<beans xmlns="http://www.springframework.org/schema/beans"><broker xmlns="http://activemq.apache.org/schema/core">
-<transportConnectors><transportConnector name="all" uri="auto://%s"/></transportConnectors></broker></beans>`, n.address), 0o600))
-	log, err := os.Create(n.log)
-	check(t, err)
-	defer log.Close()
-	cmd := exec.Command(binary, "console", "-c", file, "--data", filepath.Join(dir, "data"), "--console", n.web, "--memory", "320mb")
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), proc.ConsoleLogin...), log, log
-	check(t, cmd.Start())
-	n.pid = cmd.Process.Pid
+<transportConnectors><transportConnector name="all" uri="auto://%s"/></transportConnectors></broker></beans>`, n.address+query), 0o600))
+	n.args = wrap([]string{binary, "console", "-c", file, "--data", filepath.Join(dir, "data"), "--console", n.web})
+	n.run()
 	t.Cleanup(func() {
-		_, _ = cmd.Process.Kill(), cmd.Wait() // the exit status is that of the signal
-		n.disconnect()
+		n.kill()
 		n.reportCrash()
 	})
 	t.Cleanup(func() { // runs before the node is killed
@@ -65,8 +69,34 @@ func start(t *testing.T) *node {
 			t.Errorf("the node has used %d MB, want at most %d MB", peak>>20, memoryCap>>20)
 		}
 	})
-	n.until("the node serves", func() bool { _, err := n.request("/leaderz", ""); return err == nil })
+	n.awaitService()
 	return n
+}
+
+func (n *node) run() {
+	log, err := os.OpenFile(n.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	check(n.t, err)
+	defer log.Close()
+	n.cmd = exec.Command(n.args[0], n.args[1:]...)
+	n.cmd.Env, n.cmd.Stdout, n.cmd.Stderr = append(os.Environ(), proc.ConsoleLogin...), log, log
+	check(n.t, n.cmd.Start())
+	n.pid = n.cmd.Process.Pid
+}
+
+func (n *node) awaitService() {
+	n.until("the node serves", func() bool { _, err := n.request("/leaderz", ""); return err == nil })
+}
+
+func (n *node) kill() {
+	_, _ = n.cmd.Process.Kill(), n.cmd.Wait() // the exit status is that of the signal
+	n.disconnect()
+}
+
+// restart kills the node, and starts it again with its data.
+func (n *node) restart() {
+	n.kill()
+	n.run()
+	n.awaitService()
 }
 
 var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic):.*`)
@@ -104,6 +134,8 @@ func (n *node) dial() net.Conn {
 	conn, err := net.Dial("tcp", n.address)
 	check(n.t, err)
 	check(n.t, conn.SetDeadline(time.Now().Add(10*time.Minute)))
+	n.dialing.Lock()
+	defer n.dialing.Unlock()
 	n.conns = append(n.conns, conn)
 	return conn
 }

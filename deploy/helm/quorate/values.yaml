@@ -59,7 +59,7 @@ resources:
     cpu: 500m
     memory: 1Gi
   limits:
-    memory: 1Gi
+    memory: 1Gi # a node sizes itself to this limit; below 1Gi, it accepts only smaller messages (see docs/production.md)
 
 service:
   type: ClusterIP # type of the Service that clients connect to

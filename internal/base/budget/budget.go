@@ -1,4 +1,4 @@
-// Package budget bounds the memory of a node's work on large messages: receiving, browsing, inflating,
+// Package budget bounds the memory of a node's work on large messages: receiving, delivering, browsing, inflating,
 // converting, moving and forwarding them.
 //
 // All such work draws on one pool. A single message may need more than the pool has, so each Stage
@@ -14,6 +14,7 @@ package budget
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,14 +27,16 @@ import (
 const (
 	// Free is the size in bytes up to which the work for one delivery needs no Hold.
 	Free = 256 << 10
-	// FreeInput is the size in bytes up to which a request needs no Hold.
+	// FreeInput is the size in bytes up to which a request needs no Hold, unless many such requests arrive at once.
 	FreeInput = 1 << 20
 
-	// A client is slow if it has transferred less than minProgress bytes in stallTime. It has stalled if it
+	// A client is slow if it has transferred less than minProgress bytes in StallTime. It has stalled if it
 	// has transferred less than minSlowProgress bytes.
 	minProgress     = 1 << 20
 	minSlowProgress = 64 << 10
-	stallTime       = 10 * time.Second
+
+	// StallTime is the time after which a client without progress has stalled.
+	StallTime = 10 * time.Second
 )
 
 // A Stage is a step in the path of a message. Work may wait for the work of later stages only.
@@ -45,10 +48,11 @@ const (
 	Receive
 	Browse
 	Operate // an operator copies, moves, removes or restores messages
+	Deliver // a consumer's connection writes a message
 	Convert
 	Forward // a bridge passes a message to another broker
 	Relay   // an edge gets a retained message from the master, which may be on the same node
-	Load    // the master reads or copies a message for a replay, and waits only for the store
+	Load    // the master reads a stored message or copies one for a replay, and waits only for the store
 )
 
 var (
@@ -60,8 +64,9 @@ var (
 
 // A Budget is the memory of one node. It is safe for concurrent use.
 type Budget struct {
-	memory int64
-	bodies bodies
+	memory  int64
+	message int64 // see LimitMessages
+	bodies  bodies
 
 	lingering atomic.Int64 // see Linger
 
@@ -89,8 +94,14 @@ type claim struct {
 
 // New returns the budget of a node whose broker.memory has the given number of bytes.
 func New(memory int64) *Budget {
-	return &Budget{memory: memory, free: int(min(memory, limits.LargeMemory.Of(memory)))}
+	return &Budget{memory: memory, message: limits.OneMessage.Base, free: int(min(memory, limits.LargeMemory.Of(memory)))}
 }
+
+// LimitMessages lowers the size of the largest message to n bytes. It must be called before b is used.
+func (b *Budget) LimitMessages(n int64) { b.message = min(b.message, n) }
+
+// LargestMessage returns the size in bytes of the largest message that the node accepts.
+func (b *Budget) LargestMessage() int64 { return b.message }
 
 // Of returns the bytes of a share on this node. A nil Budget stands for the default memory.
 func (b *Budget) Of(s limits.Share) int64 {
@@ -100,7 +111,7 @@ func (b *Budget) Of(s limits.Share) int64 {
 	return s.Of(b.memory)
 }
 
-// A Hold is one client's use of the budget. Only one goroutine may call Resize and Share, and not
+// A Hold is one client's use of the budget. Only one goroutine at a time may call Resize, Carry and Share, and Share not
 // concurrently with Release. The other methods are safe for concurrent use, and accept a nil Hold.
 type Hold struct {
 	b      *Budget
@@ -127,7 +138,7 @@ func (h *Hold) Largest() int {
 	if h == nil {
 		return int(limits.ConversionMemory.Base)
 	}
-	return int(h.b.Of(limits.ConversionMemory))
+	return int(limits.Conversion(h.b.memory, h.b.message))
 }
 
 // Resize sets the memory of the hold to n bytes, and waits until they are available.
@@ -136,6 +147,9 @@ func (h *Hold) Resize(n int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := h.claim
+	if c == nil {
+		return ErrCanceled
+	}
 	if c.wanted = n; b.grant(c) {
 		b.serve()
 		return nil
@@ -221,6 +235,38 @@ func (h *Hold) Share(key string, source []byte, build func() (any, error)) (any,
 	}
 }
 
+// Carry makes h a hold of the stage Deliver for body, which is in memory already. Holds for the same body share its
+// memory. Carry does not wait: if it reports false, the caller may call Resize, and then Carry again.
+func (h *Hold) Carry(body []byte) bool {
+	b, key := h.b, fmt.Sprintf("%p", body)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	select {
+	case <-h.cancel:
+		return true // the last Release may be over
+	default:
+	}
+	i := slices.IndexFunc(b.shared, func(c *claim) bool { return c.stage == Deliver && c.key == key })
+	if i >= 0 {
+		if c := b.shared[i]; c != h.claim {
+			h.leave()
+			h.claim, c.holds = c, append(c.holds, h)
+		}
+		return true
+	}
+	if h.claim == nil || h.claim.key != "" {
+		h.leave()
+		h.claim = &claim{stage: Deliver, holds: []*Hold{h}}
+	}
+	c := h.claim
+	if c.wanted = len(body); !b.grant(c) {
+		return false
+	}
+	c.key, b.shared = key, append(b.shared, c)
+	b.serve()
+	return true
+}
+
 func (h *Hold) join(key string, source []byte) (c *claim, first bool) {
 	b := h.b
 	b.mu.Lock()
@@ -288,7 +334,7 @@ func (h *Hold) Moved(n int) {
 	h.locked(func() {
 		before := h.moved
 		if h.moved += n; h.moved/minSlowProgress > before/minSlowProgress {
-			h.stallsAt = time.Now().Add(timing.Timeout(stallTime))
+			h.stallsAt = time.Now().Add(timing.Timeout(StallTime))
 		}
 		if h.moved >= minProgress {
 			h.wasSlow = h.evict != nil && time.Now().After(h.deadline)
@@ -302,7 +348,7 @@ func (h *Hold) Expect(n int) {
 	h.locked(func() { h.deadline = h.deadline.Add(time.Duration(n/minProgress) * time.Second) })
 }
 
-func (h *Hold) restartClock() { h.moved, h.deadline = 0, time.Now().Add(timing.Timeout(stallTime)) }
+func (h *Hold) restartClock() { h.moved, h.deadline = 0, time.Now().Add(timing.Timeout(StallTime)) }
 
 func (h *Hold) locked(f func()) {
 	if h != nil {

@@ -64,7 +64,7 @@ func TestOnlyAStalledClientThatBlocksOthersIsEvicted(t *testing.T) {
 		next.Go(func() { take(t, b, Convert, 2*basePool).Release() })
 		for range 10 {
 			h.Moved(minProgress)
-			<-time.After(stallTime / 2)
+			<-time.After(StallTime / 2)
 		}
 		if h.Released() {
 			t.Error("a client was evicted although it blocked nobody or made progress")

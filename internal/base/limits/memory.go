@@ -23,7 +23,7 @@ const (
 // The memory table.
 var (
 	MessageMemory    = Share{"pending messages", 64 << 20, shrinks, "usage.memory"}
-	LargeMemory      = Share{"large messages being received, browsed, converted or forwarded", 64 << 20, shrinks | grows, ""}
+	LargeMemory      = Share{"large messages being received, delivered, browsed, converted or forwarded", 64 << 20, shrinks | grows, ""}
 	InFlightMemory   = Share{"sends that await their confirmation", 32 << 20, shrinks, ""}
 	LogMemory        = Share{"recent log entries", 40 << 20, shrinks, ""}
 	LogReadMemory    = Share{"older log entries being read", 8 << 20, shrinks, ""}
@@ -41,6 +41,7 @@ var (
 	BlockedSendMemory = Share{"blocked sends of up to 2 MiB", 128 << 20, shrinks, ""}
 	BlockedMemory     = Share{"requests behind blocked sends", 128 << 20, shrinks, ""}
 	StateMemory       = Share{"sessions, transaction ids and cached names beyond 64 KiB for each connection", 96 << 20, shrinks | grows, ""}
+	UnwrittenMemory   = Share{"deliveries not yet written, beyond 16 KiB and one message for each connection", 32 << 20, shrinks | grows, ""}
 	DeliveryMemory    = Share{"unacknowledged or suspended deliveries, for each connection", 128 << 20, shrinks, ""}
 	UnsettledMemory   = Share{"unsettled non-persistent deliveries, for each AMQP connection", 64 << 20, shrinks, ""}
 	HandoverMemory    = Share{"non-persistent messages in a planned transfer", 64 << 20, shrinks, "usage.handoverLimit"}
@@ -53,7 +54,10 @@ var (
 	BulkMemory        = Share{"unsent repairs and statistics, for each other node", 16 << 20, fixed, ""}
 	BridgeMemory      = Share{"messages that return to ActiveMQ, for each bridge", 16 << 20, fixed, ""}
 
-	// Every node must be able to inflate and recode the largest text.
+	// OneMessage is not set aside either; see LargestFrame. The store accepts no body above its Base.
+	OneMessage = Share{"one message from a client", 100 << 20, shrinks | grows, ""}
+
+	// Every node must be able to inflate and recode the largest text; see Conversion.
 	ConversionMemory = Share{"conversion of one large message", 208 << 20, grows, ""}
 
 	// The consumers of a message share its body, but each connection encodes the rest.
@@ -75,7 +79,7 @@ var Buffers = []Share{
 // that need much of only one.
 var Ceilings = []Share{
 	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
-	StateMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
+	StateMemory, UnwrittenMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
 	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
 
@@ -86,6 +90,33 @@ func (s Share) Of(memory int64) int64 {
 		return s.Base
 	}
 	return max(proportion(s.Base>>20, memory), 1) << 20
+}
+
+// DefaultMemory returns the default of broker.memory for a process that may use granted bytes. The rest is for the program,
+// the kernel's buffers, and the peaks that the collector has not freed yet. These do not shrink with the limit, so a small
+// limit keeps a half for them, and a large one a third.
+func DefaultMemory(granted int64) int64 {
+	const reserve = 256 << 20
+	return min(max(granted-reserve, granted/2), granted/3*2)
+}
+
+// LargestFrame returns the size in bytes above which a node refuses a message. granted is the limit of its container or
+// service, or 0. Large messages are received, logged, read and delivered at the same time, and some of these steps copy them.
+func LargestFrame(memory, granted int64) int64 {
+	const copies, otherUses = 6, 424 << 20 // measured by TestContainer in test/limits
+	if granted <= 0 {
+		return OneMessage.Of(memory)
+	}
+	fits := max((granted-otherUses)/copies, granted/32, 1<<20)
+	return min(OneMessage.Of(memory), fits&^(1<<20-1))
+}
+
+// Conversion returns the bytes that converting one message may take, on a node that accepts messages of largest bytes.
+func Conversion(memory, largest int64) int64 {
+	if largest < OneMessage.Base {
+		return ConversionMemory.Base - 2*(OneMessage.Base-largest)
+	}
+	return ConversionMemory.Of(memory)
 }
 
 // GenerationLog returns the default of store.generationSize. With that size, the bodies of a

@@ -19,6 +19,19 @@ func TestSharesFitIntoTheMemory(t *testing.T) {
 	}
 }
 
+// The manual has the same table.
+func TestDefaultsFitIntoAContainer(t *testing.T) {
+	for _, c := range []struct{ granted, memory, frame int64 }{{256, 128, 8}, {512, 256, 16}, {768, 512, 57}, {1024, 682, 100}} {
+		memory := DefaultMemory(c.granted << 20)
+		if frame := LargestFrame(memory, c.granted<<20); memory>>20 != c.memory || frame != c.frame<<20 {
+			t.Errorf("%d MiB give broker.memory %d MiB, and messages of %d bytes", c.granted, memory>>20, frame)
+		}
+	}
+	if n := LargestFrame(BaseMemory, 0); n != 100<<20 {
+		t.Errorf("a node with default settings accepts messages of %d bytes", n)
+	}
+}
+
 func TestConfiguredQuotaCanBeReachedOnASmallNode(t *testing.T) {
 	if q := (Quotas{Destinations: 100_000}).WithDefaults(64 << 20); q.ObjectBytes < 100_000*QueueBytes {
 		t.Errorf("%d bytes are too few for the queues", q.ObjectBytes)

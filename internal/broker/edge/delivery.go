@@ -2,6 +2,7 @@ package edge
 
 import (
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 )
 
@@ -43,8 +44,8 @@ func (d *delivery) Pin(done func(error)) {
 }
 
 // reportWrittenBytes is the amount of written deliveries that an edge reports in one frame. It is
-// less than half of broker.MaxUnwritten, so the unreported rest never pauses dispatch.
-const reportWrittenBytes = 128 << 10
+// half of the smallest byte budget of a connection, so the unreported rest never pauses dispatch.
+const reportWrittenBytes = queue.MinByteBudget / 2
 
 // written releases bytes of the connection's budget for unwritten deliveries. Edge.mu is held.
 func (ec *connection) written(n int64) {

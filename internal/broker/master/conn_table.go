@@ -109,6 +109,9 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 		c.clusterMark = "_@" + message.BrokerMark(info.Cluster, broker.NameOf(c.neighbour))
 	}
 	c.room = queue.NewByteBudget(broker.MaxUnwritten, c.reopened)
+	if !c.relayed() || ms.upgrade.edgesReportEarly() {
+		c.room.Join(&ms.unwritten)
+	}
 	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
 	if err := t.enter(c); err != nil {
 		c.Cancel()
@@ -236,6 +239,9 @@ func (t *connTable) disconnect(c *localConn) {
 	defer t.Unlock()
 	t.retainStatsLocked(c)
 	t.master.registry.resources.release(&c.charge)
+	if c.room != nil {
+		c.room.Close()
+	}
 	delete(t.all, c)
 	if t.clients[c.clientKey()] == c {
 		delete(t.clients, c.clientKey())

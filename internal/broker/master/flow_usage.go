@@ -33,6 +33,8 @@ type usage struct {
 	blockedBytes atomic.Int64  // see overBlockedLimit
 	wake         chan struct{} // holds a token when a sender has become blocked
 
+	retroactiveBytes, retroactiveTopics atomic.Int64 // of the retroactive buffers that have messages
+
 	// See subscriptionLimit and checkOffline.
 	subscriptionTotal, subscriptionFree atomic.Int64 // bytes of the store; senders decrement the free bytes
 	discarding                          atomic.Bool

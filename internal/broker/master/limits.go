@@ -23,7 +23,7 @@ type Limits struct {
 	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together are limited to four times this value, capped at the larger of 128 MiB and this value
 	MessageSize int           // bytes of one message's body; default 100 MiB
 
-	InflatedSize int // bytes of a compressed body after inflation; default 100 MiB
+	InflatedSize int // bytes of a compressed body after inflation; default Budget.LargestMessage
 
 	Handover  int64         // bytes of messages that a planned transfer passes on; default 64 MiB; negative: none
 	Reconnect time.Duration // how long the detached objects of a client wait for it; default 30 s
@@ -51,7 +51,7 @@ func (l Limits) withDefaults() Limits {
 		l.Reconnect = 30 * time.Second
 	}
 	if l.InflatedSize <= 0 {
-		l.InflatedSize = 100 << 20
+		l.InflatedSize = int(l.Budget.LargestMessage())
 	}
 	if l.MessageSize == 0 {
 		l.MessageSize = 100 << 20

@@ -72,9 +72,12 @@ type mailbox struct {
 	tail          uint64 // highest Seq in an arrival event; the store may be ahead
 	recoveredTail uint64 // highest Seq that earlier masters have assigned
 	dirty         bool
-	lowMemory     bool
-	bytes         int // memory of the machine, as last added to shard.bytes
-	groupBytes    int // see countGroups
+	backlogged    bool         // as last counted in the pool
+	sharersLog    uint8        // base-2 logarithm; see setSharers
+	lowWindow     int          // see memoryPool.lowWindow
+	bytes         int          // memory of the machine, as last counted in the pool
+	largeTurns    []*largeTurn // the turns that no delivery uses yet
+	groupBytes    int          // see countGroups
 	browsers      []*browser
 	spill         spillKey // 0: nothing was spilled
 	offloaded     spillKey // the list of delivered non-persistent messages; see shard.offload
@@ -118,6 +121,7 @@ func (b *mailbox) limits() queue.Limits {
 		MaxRedeliveryDelay: p.MaxRedeliveryDelay.Milliseconds(), StrictOrder: p.StrictOrder,
 		MaxWaiting: -1,
 		Groups:     math.MaxInt, // see limitGroups
+		ReadAhead:  b.shard.pool.readAhead,
 	}
 	if p.ExpirePeriod > 0 {
 		l.ExpirePage = p.ExpirePage
@@ -130,8 +134,9 @@ func (b *mailbox) limits() queue.Limits {
 	if p.Overflow == policy.OverflowDropOldest && p.QueueBytes > 0 && !b.isTopicSubscriber() {
 		l.Oversized = func(e *queue.Entry) bool { return oversized(b.policy(), e) } // a reload reaches the senders before the machine
 	}
-	if b.lowMemory {
-		l.Messages, l.Bytes, l.Pending = min(l.Messages, 64), min(l.Bytes, 64<<10), min(l.Pending, 64<<10)
+	if b.lowWindow > 0 {
+		window := min(b.lowWindow<<b.sharersLog, maxLowWindow)
+		l.Messages, l.Bytes, l.Pending = min(l.Messages, 64), min(l.Bytes, window), min(l.Pending, window)
 		l.OnDemand = b.shard.master.cfg.Spill != nil
 	}
 	if b.shard.master.cfg.Spill == nil {
@@ -234,7 +239,7 @@ func (b *mailbox) open() *queue.Machine {
 		if b.id != 0 {
 			info, _ = b.shard.master.cfg.Store.Queue(b.id)
 		}
-		b.lowMemory = b.shard.lowMemory
+		b.lowWindow = b.shard.lowWindow
 		b.machine = queue.New(b.limits(), b.tail, info.Depth > 0)
 		b.machine.Pause(info.Paused)
 		b.shard.boxes[b] = struct{}{}
@@ -436,7 +441,7 @@ func inspect[T any](ctx context.Context, b *Broker, op, name string, fn func(*qu
 	}
 }
 
-// sharedBody reads a stored body for a replay. Concurrent readers of a large one share one read and its memory.
+// sharedBody reads a stored body. Concurrent readers of a large one share one read and its memory.
 func (b *mailbox) sharedBody(ctx context.Context, st *store.Stored) ([]byte, error) {
 	const copies = 2 // the store's record and the body
 	cfg := b.shard.master.cfg

@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -34,6 +36,7 @@ type master struct {
 	sessions    sessions
 	router      router
 	admission   admission
+	unwritten   queue.ByteTotal // the deliveries that wait for the sockets of all connections
 	arrivals    arrivals
 	usage       usage
 	advisor     advisor
@@ -109,7 +112,8 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		s := newShard(ms)
 		ms.shards = append(ms.shards, s)
 	}
-	assignPools(ms.shards)
+	assignPools(ms.shards, cfg.Limits.Memory)
+	ms.unwritten.Limit = ms.share(limits.UnwrittenMemory)
 	ms.retained.init(ms)
 	ms.detached.init(ms)
 	ms.wills.init(ms)

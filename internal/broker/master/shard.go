@@ -78,12 +78,13 @@ type shard struct {
 	batch     store.Batch // delivery counts to log at the end of the round
 	counted   []*mailbox  // the mailbox of each count in batch that adds to mailbox.unlogged
 	pool      *memoryPool // counts the memory of all machines
-	lowMemory bool        // the state of the pool that the mailboxes have
+	lowWindow int         // the state of the pool that the mailboxes have
 	paused    bool        // dispatch waits for the lease or for the log
 	failed    []*page     // failed reads to retry
 	moves     dlqMoves
 	marks     markBatch
 	alarms    alarms
+	paged     int64      // bytes of the pages of this round; see loader.unhandled
 	handled   int64      // bytes in flight of the events of this round; see releaseHandled
 	arrival   uint64     // the highest event.arrival that was handled
 	time      int64      // last reading of the clock, in milliseconds since 1970
@@ -192,6 +193,7 @@ func (s *shard) handle(ev *event) {
 			}
 			if l.accepts(ev.msg, ev.from) {
 				if !ev.audit.repeats(l, ev.msg) {
+					l.box.setSharers(len(ev.sources))
 					s.volatile(l.box, ev.msg, ev.from, 0)
 				}
 				if ev.from == nil {
@@ -202,6 +204,7 @@ func (s *shard) handle(ev *event) {
 		}
 		ev.publication.report(selected, ev.msg, ev.from)
 	case evLoaded:
+		s.paged += int64(ev.page.bytes)
 		s.loaded(ev.box, ev.page)
 	case evFunc:
 		ev.call()
@@ -371,7 +374,12 @@ func (s *shard) dispatch() {
 
 // releaseHandled releases the bytes in flight of a round after its messages have gone to the spill, which counts
 // them again. Senders could otherwise use those bytes twice, and exceed the allowance for a failed spill.
+// It also lets the loader continue, because the pool now counts the messages of its pages.
 func (s *shard) releaseHandled() {
+	if s.paged > 0 {
+		s.loader.unhandled.release(s.paged)
+		s.paged = 0
+	}
 	if s.handled > 0 {
 		s.master.admission.release(s.handled)
 		s.handled = 0
@@ -398,6 +406,9 @@ func (s *shard) act(box *mailbox, now int64) {
 	box.limitGroups()
 	s.perform(box)
 	s.account(box)
+	if len(box.largeTurns) > 0 && !m.Preparing() {
+		box.endUnusedTurns()
+	}
 	s.skipTurns(box)
 	if len(box.pulls) > 0 {
 		s.checkPulls(box, now)
@@ -476,6 +487,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	if f.Consumer.Room != nil {
 		d.size = int64(e.Size)
 	}
+	d.large = box.useTurn(l, m)
 	d.measure(m)
 	advise := &box.policy().Advise
 	switch {
@@ -483,7 +495,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 		d.kilobytes = uint32(e.Size >> 10)
 	case !e.Volatile:
 		e.Value = nil // the message can be read again from the store
-	case box.machine.ShouldOffload(e):
+	case box.machine.ShouldOffload(e) || box.exceedsLowWindow():
 		s.offload(box, e, m)
 	}
 	s.master.trace.delivered(d, m) // before the push, which may lead to an acknowledgement at once

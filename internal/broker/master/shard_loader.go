@@ -27,6 +27,7 @@ type loader struct {
 	s         *shard
 	inbox     inbox[request]
 	unwritten unwrittenMessages
+	unhandled admission // bytes of the pages that the shard has yet to dispatch; the next read waits while there are too many
 }
 
 // A request is a read or a spill operation for the loader.
@@ -63,6 +64,7 @@ type page struct {
 func (l *loader) init(s *shard) {
 	l.s = s
 	l.inbox.init()
+	l.unhandled.limit = s.master.cfg.Limits.Memory / 4 / int64(s.master.cfg.Shards)
 	l.unwritten.init(&s.master.admission)
 }
 
@@ -103,8 +105,10 @@ func (l *loader) serve(q *request) {
 	case q.query.Source == queue.Spilled && !q.keep && l.s.master.handover.fenced.Load():
 		return // the export would find the page's messages neither in the window nor in the spill
 	}
+	l.unhandled.awaitRoom(l.s.master.ctx)
 	p := &page{request: *q, last: q.query.After, began: time.Now(), checkAt: scanTests}
 	switch {
+	case q.query.Wanted != nil && !q.query.Wanted():
 	case q.query.Entries != nil:
 		p.err = l.entries(p)
 	case q.query.Source != queue.Stored:
@@ -118,6 +122,7 @@ func (l *loader) serve(q *request) {
 			p.err = nil // the page ends before the unreadable message, and the next read reports the error
 		}
 	}
+	l.unhandled.take(int64(p.bytes))
 	l.s.inbox.post(event{kind: evLoaded, box: p.box, page: p})
 }
 
@@ -367,11 +372,11 @@ func (l *loader) readBody(box *mailbox, e *queue.Entry, st *store.Stored) error 
 		return nil
 	}
 	m := e.Value.(*message.Message)
-	body, err := l.s.master.cfg.Store.Body(box.id, st)
+	body, err := box.sharedBody(l.s.master.ctx, st)
 	if err != nil {
 		return err
 	}
-	m.Body, e.Size = l.s.master.cfg.Limits.Budget.Intern(body), e.Size+len(body)
+	m.Body, e.Size = body, e.Size+len(body)
 	return nil
 }
 
@@ -392,6 +397,9 @@ func (s *shard) loaded(box *mailbox, p *page) {
 		}
 		s.failed = append(s.failed, p)
 	case box.machine != nil:
+		if len(p.entries) > 0 { // each subscriber reads its own copies
+			box.setSharers(1)
+		}
 		box.machine.Loaded(p.query, p.entries, p.last, p.end)
 		if p.skipped != nil {
 			p.entries = nil

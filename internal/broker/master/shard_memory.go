@@ -1,6 +1,7 @@
 package master
 
 import (
+	"math/bits"
 	"slices"
 	"sync/atomic"
 
@@ -12,18 +13,33 @@ import (
 
 // account updates the memory usage of a mailbox, its pool and the broker.
 func (s *shard) account(box *mailbox) {
-	n := box.machine.Bytes()
-	s.master.usage.memory.Add(int64(n - box.bytes))
-	s.pool.bytes.Add(int64(n - box.bytes))
-	box.bytes = n
-	box.stats.memory.Store(int64(n))
+	s.setUsage(box, box.machine.Bytes(), box.machine.Backlogged())
+	box.stats.memory.Store(int64(box.bytes))
 	box.countGroups(box.machine.GroupBytes())
+}
+
+func (s *shard) setUsage(box *mailbox, bytes int, backlogged bool) {
+	s.master.usage.memory.Add(int64(bytes - box.bytes))
+	s.pool.bytes.Add(int64(bytes - box.bytes))
+	recount(&s.pool.backlogged, box.backlogged, backlogged)
+	recount(&s.pool.users, box.backlogged || box.bytes > 0, backlogged || bytes > 0)
+	box.bytes, box.backlogged = bytes, backlogged
+}
+
+// recount updates the number of mailboxes that have a property, after it may have changed for one of them.
+func recount(n *atomic.Int64, before, now bool) {
+	switch {
+	case now && !before:
+		n.Add(1)
+	case before && !now:
+		n.Add(-1)
+	}
 }
 
 // checkMemory shrinks the windows of all mailboxes of a pool while the pool exceeds its part of the
 // memory limit. Stored messages are then evicted from memory, and non-persistent messages spill.
 func (s *shard) checkMemory() {
-	if s.pool.update(s.master.cfg.Limits.Memory / int64(min(len(s.master.shards), maxMemoryPools))) {
+	if s.pool.update() {
 		for _, other := range s.pool.shards {
 			if other != s { // an idle shard would otherwise keep its windows
 				other.inbox.post(event{kind: evFunc, call: other.followPool})
@@ -35,16 +51,32 @@ func (s *shard) checkMemory() {
 
 // followPool applies the state of the pool to the mailboxes of this shard.
 func (s *shard) followPool() {
-	low := s.pool.low.Load()
-	if low == s.lowMemory {
+	window := int(s.pool.lowWindow.Load())
+	if window == s.lowWindow {
 		return
 	}
-	s.lowMemory = low
+	s.lowWindow = window
 	for box := range s.boxes {
-		box.lowMemory = s.lowMemory
+		box.lowWindow = window
 		box.machine.SetLimits(box.limits())
 		s.account(box)
 	}
+}
+
+// setSharers records how many subscribers of the shard receive the same messages as the mailbox. Each of them counts the
+// whole size of a message that is in memory only once, so each gets a larger window while memory is low.
+func (b *mailbox) setSharers(n int) {
+	if shift := uint8(bits.Len(uint(n)) - 1); shift != b.sharersLog {
+		if b.sharersLog = shift; b.lowWindow > 0 && b.machine != nil {
+			b.machine.SetLimits(b.limits())
+		}
+	}
+}
+
+// exceedsLowWindow reports whether memory is too low for a delivered non-persistent message, even if it is the only one.
+func (b *mailbox) exceedsLowWindow() bool {
+	ownsMessages := b.sharersLog == 0 && b.shard.master.cfg.Spill != nil
+	return b.lowWindow > 0 && ownsMessages && b.machine.Bytes() > 2*b.lowWindow
 }
 
 // maxOpensPerScan limits how many mailboxes of shard.unscanned get a machine in one call of
@@ -85,6 +117,7 @@ func (s *shard) releaseIdle() {
 	for box := range s.boxes {
 		if box.machine.Idle() && !box.dirty && !box.hasRequests() {
 			box.countGroups(0)
+			s.setUsage(box, 0, false)
 			box.machine = nil
 			box.released.Add(1)
 			delete(s.boxes, box)
@@ -199,9 +232,8 @@ func (s *shard) forget(box *mailbox, reason ledger.Reason) {
 	if box.machine == nil {
 		return
 	}
-	s.master.usage.memory.Add(int64(-box.bytes))
-	s.pool.bytes.Add(int64(-box.bytes))
-	box.bytes = 0
+	s.setUsage(box, 0, false)
+	box.endUnusedTurns()
 	if box.binned.Load() {
 		box.markSeen(box.machine.Returned())
 	}
@@ -215,26 +247,51 @@ func (s *shard) forget(box *mailbox, reason ledger.Reason) {
 // with the number of shards, so one busy queue can use the same memory on every machine.
 const maxMemoryPools = 4
 
+// maxLowWindow is the largest window, in bytes, while memory is low.
+const maxLowWindow = 64 << 10
+
 // A memoryPool is one part of Limits.Memory, which one or more shards share.
 type memoryPool struct {
-	shards []*shard
-	bytes  atomic.Int64 // memory of the machines of all these shards
-	low    atomic.Bool  // bytes has exceeded the pool's part, and has not yet fallen below half of it
+	shards    []*shard
+	limit     int64
+	readAhead func() int // the queue.Limits.ReadAhead of all machines
+
+	bytes      atomic.Int64 // memory of the machines of all these shards
+	backlogged atomic.Int64 // machines that have consumers, and messages to read
+	users      atomic.Int64 // machines that are backlogged or have messages in memory
+
+	// lowWindow is the bytes of each window while memory is low, and otherwise 0. Memory is low when bytes has
+	// exceeded limit, and until it has fallen below half of it.
+	lowWindow atomic.Int64
 }
 
-// assignPools distributes the shards over the memory pools.
-func assignPools(shards []*shard) {
+// assignPools divides the memory for messages, and distributes the shards over the parts.
+func assignPools(shards []*shard, memory int64) {
 	pools := make([]memoryPool, min(len(shards), maxMemoryPools))
+	for i := range pools {
+		p := &pools[i]
+		p.limit = memory / int64(len(pools))
+		p.readAhead = func() int { return int(max(p.limit/2/max(p.backlogged.Load(), 1), 1)) }
+	}
 	for i, s := range shards {
 		s.pool = &pools[i%len(pools)]
 		s.pool.shards = append(s.pool.shards, s)
 	}
 }
 
-// update sets low according to the pool's budget in bytes. It reports whether this call changed low.
-func (p *memoryPool) update(budget int64) bool {
-	if p.low.Load() {
-		return p.bytes.Load() < budget/2 && p.low.CompareAndSwap(true, false)
+// update sets lowWindow, and reports whether this call has changed it. A change visits all machines, so the window
+// follows their number only in large steps.
+func (p *memoryPool) update() bool {
+	old, bytes := p.lowWindow.Load(), p.bytes.Load()
+	if old == 0 && bytes <= p.limit {
+		return false
 	}
-	return p.bytes.Load() > budget && p.low.CompareAndSwap(false, true)
+	window := min(max(p.limit/4/max(p.users.Load(), 1), 1), maxLowWindow)
+	switch {
+	case bytes < p.limit/2:
+		window = 0
+	case window > old/2 && window < 2*old:
+		return false
+	}
+	return window != old && p.lowWindow.CompareAndSwap(old, window)
 }

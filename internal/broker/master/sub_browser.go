@@ -114,6 +114,9 @@ func (b *browser) advance() {
 func (b *browser) read(s queue.Source, then func(*page)) {
 	box := b.at.Load()
 	q := &queue.Query{Source: s, After: b.cursor, N: min(b.credit, browsePage), Bytes: browseBytes}
+	if room := b.sub.conn.room; room != nil && b.query == nil {
+		q.Bytes, q.Wanted = min(q.Bytes, int(room.Limit())), func() bool { return !b.sub.room.Full() }
+	}
 	if v := b.query; v != nil {
 		q.Header, q.Lost = v.Bare || v.counts && v.Match == nil, v.page.Gap.add
 		if v.counts || v.Match != nil {
@@ -194,9 +197,8 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 		if e == nil {
 			break
 		}
-		if b.credit <= 0 || b.query != nil && b.query.full() {
-			b.endIfFull()
-			return // the browser continues when acknowledgements return credit
+		if ended := b.endIfFull(); ended || b.credit <= 0 || b.sub.room.Full() {
+			return // the browser continues when acknowledgements return credit, or when its connection has space
 		}
 		again := e.Place == b.cursor // the message was read back from the spill in the meantime
 		before := b.cursor

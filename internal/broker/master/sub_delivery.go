@@ -16,10 +16,11 @@ type delivery struct {
 	broker.Delivery
 	source     *source // nil for a browser
 	entry      *queue.Entry
-	topic      *counters // see topicCounters; may be nil
-	size       int64     // bytes that count against the connection's budget for unwritten deliveries
-	queueBytes int64     // the share of the message in maxQueueBytes; 0 if its queue had no such limit at the dispatch
-	kilobytes  uint32    // size of a message that stays in memory for an advisory; see cost
+	topic      *counters  // see topicCounters; may be nil
+	large      *largeTurn // has the memory of a large body; may be nil
+	size       int64      // bytes that count against the connection's budget for unwritten deliveries
+	queueBytes int64      // the share of the message in maxQueueBytes; 0 if its queue had no such limit at the dispatch
+	kilobytes  uint32     // size of a message that stays in memory for an advisory; see cost
 
 	suspended  bool // see Suspend; only the Outlet uses it
 	exclusive  bool // the consumer was exclusive at the dispatch
@@ -89,6 +90,7 @@ func (d *delivery) Number() (queue, number uint64) {
 func (d *delivery) Written() {
 	n := d.size
 	d.size = 0
+	d.large.end()
 	switch {
 	case n == 0:
 	case d.suspended:
@@ -172,6 +174,7 @@ func (s *subscription) Prefetched() (queue, first, last uint64, err error) {
 const maxSuspended = 64 << 10
 
 func (d *delivery) Suspend() {
+	d.large.end() // the consumer may be waiting for another large message
 	if d.size != 0 && !d.suspended {
 		d.suspended = d.sub().room.Suspend(d.size, d.sub().conn.master.share(limits.DeliveryMemory))
 	}

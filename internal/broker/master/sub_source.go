@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 )
@@ -35,6 +36,9 @@ func (s *subscription) newSource(box *mailbox) *source {
 	}
 	if box.id != 0 && !s.conn.relaysMessages() {
 		l.consumer.OnTrial = &s.conn.search.onTrial
+	}
+	if _, streams := s.conn.Outlet.(broker.Streamer); streams && s.room != nil {
+		l.consumer.Admit = l.admitLarge
 	}
 	l.consumer.Pool = s.pool
 	return l

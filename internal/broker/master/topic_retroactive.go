@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -20,7 +19,7 @@ const (
 )
 
 // A retroactiveBuffer keeps the latest messages of a topic for retroactive subscriptions. It counts
-// toward the master's memory usage, and never exceeds the policy's PendingBytes.
+// toward the master's memory usage, and never exceeds the policy's PendingBytes or its part of Limits.Memory.
 //
 // topic.publish and topic.join hold the buffer's lock while they post to the shards. A joining
 // subscription therefore receives each message once, either replayed or published, and receives the
@@ -29,9 +28,10 @@ type retroactiveBuffer struct {
 	count  int
 	bytes  int
 	maxAge time.Duration // 0: unlimited
-	capped func()        // warns that bytes has dropped a message which the recovery policy wants; may be nil
+	capped bool          // bytes is less than the recovery policy may want
+	topic  string
 	now    func() time.Time
-	memory *atomic.Int64 // the broker's memory usage
+	usage  *usage
 
 	mu   sync.Mutex
 	kept []bufferedMessage // the oldest first
@@ -46,7 +46,7 @@ type bufferedMessage struct {
 
 // newRetroactiveBuffer returns the buffer that a topic's policy requires, or nil.
 func newRetroactiveBuffer(ms *master, d message.Destination, p *policy.Policy) *retroactiveBuffer {
-	v := &retroactiveBuffer{count: math.MaxInt, bytes: p.MemoryLimit(), now: ms.cfg.Now, memory: &ms.usage.memory}
+	v := &retroactiveBuffer{count: math.MaxInt, bytes: p.MemoryLimit(), now: ms.cfg.Now, usage: &ms.usage}
 	n := int(min(p.RecoverySize, math.MaxInt32))
 	or := func(fallback int) int {
 		if n > 0 {
@@ -71,13 +71,7 @@ func newRetroactiveBuffer(ms *master, d message.Destination, p *policy.Policy) *
 	if broker.IsAdvisory(d) || d.Kind.IsTemp() {
 		return nil
 	}
-	if p.Recovery != policy.RecoverBytes || v.bytes < or(defaultRecoverBytes) {
-		v.capped = func() {
-			if ms.host.ShouldLog("recovery memory") {
-				ms.cfg.Logger.Warn("Retroactive subscribers will miss earlier messages: raise memoryLimit in the topic's policyEntry", "topic", broker.Clip(d.Name))
-			}
-		}
-	}
+	v.topic, v.capped = d.Name, p.Recovery != policy.RecoverBytes || v.bytes < or(defaultRecoverBytes)
 	return v
 }
 
@@ -133,11 +127,14 @@ func (v *retroactiveBuffer) trim() {
 	for ; n < len(v.kept); n++ {
 		k := &v.kept[n]
 		wanted := len(v.kept)-n <= v.count && (v.maxAge == 0 || k.at.After(oldest))
-		if wanted && v.size <= v.bytes {
+		if wanted && v.size <= v.bytes && !v.exceedsPart() {
 			break
 		}
-		if wanted && v.capped != nil {
-			v.capped()
+		switch {
+		case wanted && v.size <= v.bytes:
+			v.warn("raise memoryUsage")
+		case wanted && v.capped:
+			v.warn("raise memoryLimit in the topic's policyEntry")
 		}
 		v.grow(-k.msg.Size())
 		*k = bufferedMessage{}
@@ -147,9 +144,24 @@ func (v *retroactiveBuffer) trim() {
 	}
 }
 
+// exceedsPart reports whether the buffer, which is not empty, must shrink for the sake of the others. A buffer shrinks
+// only when it is used, so above half of the limit each one keeps an equal part, and above the limit nothing.
+func (v *retroactiveBuffer) exceedsPart() bool {
+	all, limit := v.usage.retroactiveBytes.Load(), v.usage.master.cfg.Limits.Memory
+	return all > limit || all > limit/2 && int64(v.size) > limit/max(v.usage.retroactiveTopics.Load(), 1)
+}
+
+func (v *retroactiveBuffer) warn(remedy string) {
+	if ms := v.usage.master; ms.host.ShouldLog("recovery memory") {
+		ms.cfg.Logger.Warn("Retroactive subscribers will miss earlier messages: "+remedy, "topic", broker.Clip(v.topic))
+	}
+}
+
 func (v *retroactiveBuffer) grow(n int) {
+	recount(&v.usage.retroactiveTopics, v.size > 0, v.size+n > 0)
 	v.size += n
-	v.memory.Add(int64(n))
+	v.usage.memory.Add(int64(n))
+	v.usage.retroactiveBytes.Add(int64(n))
 }
 
 // empty reports whether the buffer has no messages. v may be nil.

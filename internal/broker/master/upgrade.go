@@ -32,6 +32,10 @@ func (u *formatUpgrade) raiseIfUpgraded() error {
 	return nil
 }
 
+// edgesReportEarly reports whether all edges report their written bytes in steps that suit queue.MinByteBudget. Those
+// of release 0.4 take larger steps.
+func (u *formatUpgrade) edgesReportEarly() bool { return u.isRaised() }
+
 // isRaised reports whether the log has store.FormatLevel. It takes no lock.
 func (u *formatUpgrade) isRaised() bool {
 	select {

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"math"
 	"sync/atomic"
 )
 
@@ -16,11 +17,50 @@ type ByteBudget struct {
 	full   atomic.Bool
 	paused atomic.Bool
 	closed atomic.Bool
+	waits  atomic.Int32 // see Wait
 	limit  int64
 	wake   func()
 
 	shared    *ByteBudget  // the budget that this one is a part of, or nil
 	suspended atomic.Int64 // bytes that the parts of this budget have suspended
+
+	total *ByteTotal   // may be nil
+	held  atomic.Int64 // used plus suspended, or far below zero after Close
+}
+
+// A ByteTotal bounds the sum of many byte budgets. While they exceed its limit, each of them shrinks to MinByteBudget,
+// and each of their parts to one message. Only the bytes beyond MinByteBudget count. It is safe for concurrent use.
+type ByteTotal struct {
+	Limit int64
+	used  atomic.Int64
+}
+
+// MinByteBudget is the limit in bytes of a budget whose ByteTotal is exceeded.
+const MinByteBudget = 16 << 10
+
+// Join makes r count toward t. It must be called before r is used.
+func (r *ByteBudget) Join(t *ByteTotal) { r.total = t }
+
+// count adds n bytes to the total, if r has one.
+func (r *ByteBudget) count(n int64) {
+	if r.total == nil {
+		return
+	}
+	held := r.held.Add(n)
+	if change := max(held, MinByteBudget) - max(held-n, MinByteBudget); change != 0 {
+		r.total.used.Add(change)
+	}
+}
+
+// Limit returns the bytes at which r currently becomes full.
+func (r *ByteBudget) Limit() int64 {
+	switch t := cmp.Or(r.shared, r).total; {
+	case t == nil || t.used.Load() <= t.Limit:
+		return r.limit
+	case r.shared != nil:
+		return 1
+	}
+	return min(r.limit, MinByteBudget)
 }
 
 // NewByteBudget returns a budget of limit bytes. wake, which may be nil, is called when a full budget has
@@ -45,6 +85,7 @@ func (r *ByteBudget) Suspend(n, maxSuspended int64) bool {
 		return false
 	}
 	r.shared.suspended.Add(n)
+	r.shared.count(n)
 	r.fill(n)
 	r.shared.Empty(n)
 	return true
@@ -53,6 +94,7 @@ func (r *ByteBudget) Suspend(n, maxSuspended int64) bool {
 // Release takes n suspended bytes out of the part r.
 func (r *ByteBudget) Release(n int64) {
 	r.shared.suspended.Add(-n)
+	r.shared.count(-n)
 	r.used.Add(-n)
 	r.reopen()
 }
@@ -61,10 +103,14 @@ func (r *ByteBudget) Release(n int64) {
 func (r *ByteBudget) Used() int64 { return r.used.Load() }
 
 // Fill adds n bytes to the usage.
-func (r *ByteBudget) Fill(n int64) { cmp.Or(r.shared, r).fill(n) }
+func (r *ByteBudget) Fill(n int64) {
+	r = cmp.Or(r.shared, r)
+	r.count(n)
+	r.fill(n)
+}
 
 func (r *ByteBudget) fill(n int64) {
-	if r.used.Add(n) >= r.limit {
+	if r.used.Add(n) >= r.Limit() {
 		r.full.Store(true)
 		r.reopen() // the budget may have been drained concurrently
 	}
@@ -73,12 +119,13 @@ func (r *ByteBudget) fill(n int64) {
 // Empty subtracts n bytes from the usage.
 func (r *ByteBudget) Empty(n int64) {
 	r = cmp.Or(r.shared, r)
+	r.count(-n)
 	r.used.Add(-n)
 	r.reopen()
 }
 
 func (r *ByteBudget) reopen() {
-	if r.used.Load() <= r.limit/2 && r.full.CompareAndSwap(true, false) && r.wake != nil {
+	if r.used.Load() <= r.Limit()/2 && r.full.CompareAndSwap(true, false) && r.wake != nil {
 		r.wake()
 	}
 }
@@ -90,15 +137,25 @@ func (r *ByteBudget) Pause(on bool) { r.paused.Store(on) }
 // Paused reports whether Pause is in effect. r may be nil.
 func (r *ByteBudget) Paused() bool { return r != nil && r.paused.Load() }
 
-// Close makes r count as full from now on, whatever Pause sets.
-func (r *ByteBudget) Close() { r.closed.Store(true) }
+// Wait makes r count as full until end is called. After that, the caller must wake the consumers.
+func (r *ByteBudget) Wait() (end func()) {
+	r.waits.Add(1)
+	return func() { r.waits.Add(-1) }
+}
+
+// Close makes r count as full from now on, whatever Pause sets. Its bytes leave its ByteTotal.
+func (r *ByteBudget) Close() {
+	if !r.closed.Swap(true) {
+		r.count(math.MinInt64 / 2)
+	}
+}
 
 // Full reports whether deliveries must wait. A nil ByteBudget is never full.
 func (r *ByteBudget) Full() bool {
 	if r == nil {
 		return false
 	}
-	if r.full.Load() || r.paused.Load() || r.closed.Load() {
+	if stopped := r.paused.Load() || r.closed.Load(); stopped || r.full.Load() || r.waits.Load() > 0 {
 		return true
 	}
 	return r.shared != nil && r.shared.full.Load()

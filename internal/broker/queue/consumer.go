@@ -21,6 +21,9 @@ type Consumer struct {
 	// from other goroutines. A consumer without a selector receives all messages.
 	Selector string
 	Match    func(*Entry) bool
+	// Admit, if not nil, is asked before the delivery of an entry above LargeEntry. If it refuses the entry, it must
+	// have made Room full.
+	Admit func(*Entry) bool
 
 	machine    *Machine
 	view       *view
@@ -29,6 +32,7 @@ type Consumer struct {
 	parked     groupHeap
 	flowCredit int // the part of Credit that is not returned when a delivery is settled
 	removed    bool
+	refused    bool // Admit has refused the last entry
 	incumbent  bool // see RestoreExclusive
 	suspicion
 
@@ -49,7 +53,7 @@ func (c *Consumer) canReceive() bool {
 		return false
 	}
 	if c.Pool != nil {
-		return c.lent.Load() > 0 || c.Pool.Free() > 0
+		return c.Pool.offers(c)
 	}
 	return c.Credit > 0
 }

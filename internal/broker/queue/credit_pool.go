@@ -34,6 +34,9 @@ func NewPool(n int, budget *ByteBudget, wake func(*Consumer)) *Pool {
 // Free returns the credit that is not lent to any consumer.
 func (p *Pool) Free() int { return int(p.free.Load()) }
 
+// offers reports whether the pool has a credit for c.
+func (p *Pool) offers(c *Consumer) bool { return c.lent.Load() > 0 || p.Free() > 0 }
+
 // Flow is Machine.Flow for all consumers of the pool together.
 func (p *Pool) Flow(n int) {
 	p.mu.Lock()
@@ -110,6 +113,9 @@ func (p *Pool) wait(c *Consumer) bool {
 	}
 	if c.waitElem == nil {
 		c.waitElem = p.waiters.PushBack(c)
+	}
+	if c.refused { // it has had its turn, and needs the credit together with its memory
+		p.waiters.MoveToFront(c.waitElem)
 	}
 	return true
 }

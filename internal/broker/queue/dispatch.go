@@ -3,7 +3,14 @@ package queue
 // Dispatch delivers ready messages in order to the consumers that have credit, and requests more
 // messages if the window is running low. now is in milliseconds since 1970.
 func (m *Machine) Dispatch(now int64) {
-	defer m.renewMarks(now)
+	m.dispatch(now)
+	if m.evictUndelivered() {
+		m.dispatch(now) // a view that has relied on an evicted message must scan again
+	}
+	m.renewMarks(now)
+}
+
+func (m *Machine) dispatch(now int64) {
 	m.releaseDue(now)
 	if m.overLimit {
 		m.evict()
@@ -82,6 +89,10 @@ func (m *Machine) returnLoans() {
 	m.borrowed.Store(false)
 	for _, v := range m.views {
 		if v.pooled == 0 {
+			continue
+		}
+		if m.keepsLoans(v) {
+			m.borrowed.Store(true)
 			continue
 		}
 		for _, c := range v.members {
@@ -236,11 +247,14 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 }
 
 // deliver delivers e to c. It returns false if another machine has taken the last credit of c's
-// pool, or if c must wait for a trial.
+// pool, or if c must wait for a trial or for memory.
 func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 	onTrial := e.suspect > 0 && m.needsTrial(c)
 	if onTrial && !c.admitted {
 		m.askTrial(e, c, now)
+		return false
+	}
+	if c.refused = e.Size > LargeEntry && c.Admit != nil && !c.Admit(e); c.refused {
 		return false
 	}
 	ok, owed := m.take(c)

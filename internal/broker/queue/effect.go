@@ -7,10 +7,14 @@ type Limits struct {
 	// instead of older ones. The Value of the entry may be nil. A nil function means no such limit.
 	Oversized func(*Entry) bool
 
+	// ReadAhead returns the machine's current part, in bytes, of the memory for messages that are read before a consumer
+	// can receive them. A nil function means that only Bytes and Pending apply.
+	ReadAhead func() int
+
 	Messages int  // maximum ready messages in memory; islands have a separate limit of the same size
 	Bytes    int  // maximum bytes of stored messages in memory
 	Pending  int  // maximum bytes of volatile messages in memory; further messages are spilled
-	OnDemand bool // an arriving message is kept in memory only if the queue has a consumer
+	OnDemand bool // memory is low: a message beyond the limits stays in memory only if a consumer can receive it at once
 	Aside    int  // maximum messages that are parked or delayed; 0 means 20,000
 	Groups   int  // number of groups above which idle groups lose their owner; 0 means 1,024
 

@@ -438,14 +438,15 @@ func (m *Machine) reloadParked(c *Consumer, next *Entry) {
 	if m.reloading || m.retryAlone(next) {
 		return
 	}
-	var want []*Entry
-	for round := 0; len(want) < minPage; round++ {
+	want := m.newReloadList()
+	want.add(next)
+	for round := 0; !want.full(); round++ {
 		more := false
 		for _, g := range c.parked {
 			if round < len(g.parked) {
 				more = true
-				if e := g.parked[round]; e.state == Parked && m.needsReload(e) && len(want) < minPage {
-					want = append(want, e)
+				if e := g.parked[round]; e != next && e.state == Parked && m.needsReload(e) && !want.full() {
+					want.add(e)
 				}
 			}
 		}
@@ -453,6 +454,6 @@ func (m *Machine) reloadParked(c *Consumer, next *Entry) {
 			break
 		}
 	}
-	slices.SortFunc(want, compareEntries)
-	m.requestEntries(want)
+	slices.SortFunc(want.entries, compareEntries)
+	m.requestEntries(want.entries)
 }

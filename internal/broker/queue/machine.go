@@ -32,6 +32,9 @@ type Machine struct {
 	overLimit bool // the window may hold more than its limits allow
 	shrunk    bool // SetLimits has evicted messages since the last delivery
 
+	readFailed bool // the last page could not be read
+	lastRead   int  // Size of the last message that was read
+
 	idleViews int         // number of leading elements of views that have nothing to deliver; see pooledViews
 	borrowed  atomic.Bool // a pool has lent credit to a consumer since the last returnLoans
 
@@ -160,7 +163,7 @@ func (m *Machine) ArriveVolatile(e *Entry) {
 // keepOrSpill adds a volatile message to the window if it fits, and otherwise to the spill.
 func (m *Machine) keepOrSpill(e *Entry) {
 	b := &m.source[Spilled]
-	fits := m.pending == 0 || m.pending+e.Size <= m.limits.Pending
+	fits := m.pending+e.Size <= m.limits.Pending || m.mayExceed(e, m.pending == 0)
 	if b.covers(e.Place) && m.caches() && fits {
 		m.insert(e)
 		return
@@ -197,12 +200,19 @@ func (m *Machine) Restore(p Place) {
 // fits reports whether the stored message e fits into the window.
 func (m *Machine) fits(e *Entry) bool {
 	withinLimits := m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes
-	return m.caches() && (m.ready == 0 || withinLimits)
+	return m.caches() && (withinLimits || m.mayExceed(e, m.ready == 0))
+}
+
+// mayExceed reports whether e may enter the window beyond its limits. first means that its part of the window is empty.
+func (m *Machine) mayExceed(e *Entry, first bool) bool {
+	if !m.limits.OnDemand {
+		return first
+	}
+	return first && m.trimming() || m.deliversAtOnce(e)
 }
 
 // caches reports whether arriving messages may enter the window. With Limits.OnDemand, a queue
-// without consumers caches nothing. A size limit would not be enough: an empty window accepts a
-// message of any size, so many such queues could together hold an unlimited amount of memory.
+// without consumers caches nothing.
 func (m *Machine) caches() bool { return !m.limits.OnDemand || len(m.cs.all) > 0 || m.trimming() }
 
 func (m *Machine) insert(e *Entry) {

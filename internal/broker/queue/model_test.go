@@ -157,6 +157,13 @@ func (w *model) limits() Limits {
 		l = w.m.limits
 	}
 	l.Messages, l.Bytes, l.Pending, l.ExpirePage = 1+w.rnd.IntN(12), 50+w.rnd.IntN(200), 30+w.rnd.IntN(100), 1+w.rnd.IntN(4)
+	if l.OnDemand, l.ReadAhead = false, nil; w.rnd.IntN(3) == 0 {
+		part := 1 + w.rnd.IntN(40)
+		l.ReadAhead = func() int { return part }
+		if l.OnDemand = w.rnd.IntN(2) == 0; l.OnDemand {
+			l.Bytes, l.Pending = part, part
+		}
+	}
 	return l
 }
 

@@ -33,6 +33,10 @@ type Query struct {
 	// copy of its body. It may be called from another goroutine, and more than once for a message.
 	Lost func(*Entry)
 
+	// Wanted, if not nil, reports whether the consumer that has caused the query can still receive a message. If not, the
+	// caller may answer with an empty page that ends at After. It may be called from another goroutine.
+	Wanted func() bool
+
 	// Transient is set if Match keeps no reference to an entry or its Value. The caller may then
 	// reuse the memory of an entry that does not match, and replace the Value of one that does.
 	Transient bool
@@ -94,7 +98,7 @@ func (m *Machine) load() {
 			continue
 		}
 		if waits && !m.farAhead(s) || m.low(s) {
-			m.requestPage(s, waits)
+			m.requestPage(s, waits, drops)
 		}
 	}
 }
@@ -113,23 +117,34 @@ func (m *Machine) farAhead(s Source) bool {
 
 // low reports whether the window has enough free capacity to justify reading a page.
 func (m *Machine) low(s Source) bool {
-	if s == Spilled {
-		return m.pending <= m.limits.Pending/2
+	if !m.readsAhead() {
+		return false
 	}
-	return !m.shrunk && m.ready <= m.limits.Messages/2 && m.bytes <= m.limits.Bytes/2
+	if s == Spilled {
+		return m.pending <= m.readLimit(s)/2
+	}
+	return !m.shrunk && m.ready <= m.limits.Messages/2 && m.bytes <= m.readLimit(s)/2
 }
 
-func (m *Machine) requestPage(s Source, waits bool) {
+// requestPage reads on from the frontier of s. waits means that consumers need the messages now, or a limit does if drops is set too.
+func (m *Machine) requestPage(s Source, waits, drops bool) {
 	b := &m.source[s]
 	b.begin()
-	n, bytes := m.limits.Messages-m.ready, m.limits.Bytes-m.bytes
+	q := &Query{Source: s, After: b.frontier, N: m.limits.Messages - m.ready, Bytes: m.readLimit(s) - m.bytes}
 	if s == Spilled {
-		n, bytes = m.limits.Messages, m.limits.Pending-m.pending
+		q.N, q.Bytes = m.limits.Messages, m.readLimit(s)-m.pending
 	}
-	if waits {
-		n = max(n, minPage)
+	switch {
+	case drops:
+		q.N, q.Bytes = max(q.N, minPage), max(q.Bytes, m.demand(minPage))
+	case waits:
+		q.N, q.Bytes = max(q.N, minPage), max(q.Bytes, m.demand(m.plain.credit()))
+		if !m.readsAhead() {
+			q.Wanted = m.stillWanted(m.plain)
+		}
 	}
-	m.request(&Query{Source: s, After: b.frontier, N: min(max(n, 1), maxPage), Bytes: max(bytes, 1)})
+	q.N, q.Bytes = min(max(q.N, 1), maxPage), max(q.Bytes, 1)
+	m.request(q)
 }
 
 // Loaded answers a query with the messages found, in order. last is the position up to which the
@@ -140,6 +155,9 @@ func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 	}
 	if q.Source == Spilled {
 		m.spilled -= len(page)
+	}
+	if m.readFailed = false; len(page) > 0 {
+		m.lastRead = page[len(page)-1].Size
 	}
 	switch {
 	case q.Entries != nil:
@@ -184,6 +202,7 @@ func (m *Machine) LoadFailed(q *Query) {
 	if m.abandoned(q) {
 		return
 	}
+	m.readFailed = true
 	switch {
 	case q.Entries != nil:
 		m.reloading = false
@@ -230,15 +249,15 @@ func (m *Machine) reload(i int) {
 	if m.reloading || m.retryAlone(m.window.list[i]) {
 		return
 	}
-	var want []*Entry
+	want := m.newReloadList()
 	for _, e := range m.window.list[i:] {
 		if e.state == Ready && m.needsReload(e) {
-			if want = append(want, e); len(want) == minPage {
+			if want.add(e); want.full() {
 				break
 			}
 		}
 	}
-	m.requestEntries(want)
+	m.requestEntries(want.entries)
 }
 
 func (m *Machine) requestEntries(want []*Entry) {

@@ -160,9 +160,9 @@ func (m *Machine) needsScan(v *view, s Source) bool {
 // scanBytes returns the free part of the budget for the messages that scans of s find.
 func (m *Machine) scanBytes(s Source) int {
 	if s == Spilled {
-		return m.limits.Pending - m.pending
+		return m.readLimit(s) - m.pending
 	}
-	return m.limits.Bytes - m.islandBytes
+	return m.readLimit(s) - m.islandBytes
 }
 
 // unscanned reports whether source s may have messages for v that are not in the window.
@@ -204,7 +204,7 @@ func (m *Machine) startScan(s Source) {
 	r.wanted = len(sc.shares) < len(waiting)
 	sc.shares[0].view.advanced[s] = r.started // even if the read fails, so that the next fair turn goes to another view
 
-	bytes := m.scanBytes(s)
+	bytes, least := m.scanBytes(s), m.demand(sc.shares[0].view.credit())
 	if s == Stored { // a message from the spill cannot be evicted, so it is read only on demand
 		m.addReadAhead(sc)
 		bytes /= 2 // if the page is for a slow consumer, the other half remains for the scans of the others
@@ -217,7 +217,7 @@ func (m *Machine) startScan(s Source) {
 		n += sh.left
 	}
 	m.request(&Query{
-		Source: s, After: sc.shares[0].after, N: min(n, maxPage), Bytes: max(bytes, 1), Look: scanLimit,
+		Source: s, After: sc.shares[0].after, N: min(n, maxPage), Bytes: max(bytes, least), Look: scanLimit,
 		Match: sc.match, Transient: true, scan: sc,
 	})
 }
@@ -256,8 +256,9 @@ func fromLongestWaiting(list []share, s Source) []share {
 // pass. A view would otherwise fall behind whenever its consumers are busy, and read the same
 // headers again. These views may fill half of the islands' budget, in equal numbers of messages.
 func (m *Machine) addReadAhead(sc *scan) {
-	sc.spare = m.limits.Bytes/2 - m.islandBytes
-	if sc.spare <= 0 || m.islands >= m.limits.Messages/2 || m.cs.exclusive > 0 {
+	sc.spare = m.readLimit(Stored)/2 - m.islandBytes
+	full := sc.spare <= 0 || m.islands >= m.limits.Messages/2
+	if full || m.cs.exclusive > 0 || !m.readsAhead() {
 		return
 	}
 	start, each := sc.shares[0].after, max(m.limits.Messages/2/len(m.selective), 1)

@@ -81,6 +81,9 @@ func (r *Reader) Read() (*Frame, error) {
 	return f, nil
 }
 
+// Partial returns the command and the headers that the last Read has parsed before its error.
+func (r *Reader) Partial() *Frame { return &r.frame }
+
 // unexpectedEOF converts io.EOF within a frame to io.ErrUnexpectedEOF.
 func unexpectedEOF(err error) error {
 	if err == io.EOF {

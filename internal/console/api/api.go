@@ -26,9 +26,8 @@ import (
 )
 
 const (
-	prefix         = "/api/v1"
-	maxMessageBody = 100 << 20 // maximum body size of a request that sends a message
-	maxOtherBody   = 4 << 20   // maximum body size of any other request
+	prefix       = "/api/v1"
+	maxOtherBody = 4 << 20 // maximum body size of any other request
 )
 
 // A route is one operation of the API.
@@ -174,7 +173,7 @@ func (c *call) read(v any) error {
 		if err != nil {
 			return err
 		}
-		limit = maxMessageBody
+		limit = b.Budget().LargestMessage()
 		c.w.Receive(b.Budget())
 		defer c.w.Received()
 	}

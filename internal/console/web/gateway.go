@@ -36,8 +36,7 @@ const (
 	severalNames    = ",*>" // the characters of lists and wildcards
 	maxReadTimeout  = 20 * time.Second
 	abandonDelay    = 5 * time.Second // a blocked send ends this long after its client has disconnected
-	maxMessageBody  = 100 << 20
-	defaultPriority = 5 // ActiveMQ's default for messages sent over HTTP; other protocols use 4
+	defaultPriority = 5               // ActiveMQ's default for messages sent over HTTP; other protocols use 4
 )
 
 // isGatewayRequest reports whether a request is for /api/message.
@@ -139,9 +138,13 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 	if err != nil {
 		return s.Elsewhere(err)
 	}
+	limit := b.Budget().LargestMessage()
+	if r.ContentLength > limit {
+		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, r.ContentLength, limit)
+	}
 	w.Receive(b.Budget())
-	r.Body = http.MaxBytesReader(w, r.Body, maxMessageBody)
-	body, err := postedBody(r)
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	body, err := postedBody(r, limit)
 	if err == nil {
 		err = skipBody(r)
 	}
@@ -216,11 +219,10 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 }
 
 // postedBody returns the message text: the file or field "body" of the form or URL if there is one,
-// and otherwise the request body.
-func postedBody(r *http.Request) ([]byte, error) {
+// and otherwise the request body. allowance limits the bytes of its texts in UTF-8.
+func postedBody(r *http.Request, allowance int64) ([]byte, error) {
 	contentType := r.Header.Get("Content-Type")
 	kind, _, _ := mime.ParseMediaType(contentType)
-	allowance := int64(maxMessageBody)
 	switch kind {
 	case "application/x-www-form-urlencoded":
 		if err := model.ParseForm(r); err != nil {
@@ -238,7 +240,7 @@ func postedBody(r *http.Request) ([]byte, error) {
 		}
 		return []byte(r.Form.Get("body")), nil
 	case "multipart/form-data":
-		if err := r.ParseMultipartForm(maxMessageBody); err != nil {
+		if err := r.ParseMultipartForm(allowance); err != nil {
 			return nil, fmt.Errorf("%w: invalid form: %w", model.ErrBad, err)
 		}
 		for name, files := range r.MultipartForm.File {
@@ -288,7 +290,7 @@ func toUTF8(text []byte, contentType string, allowance *int64) ([]byte, error) {
 		return nil, fmt.Errorf("%w: decode the text from %s: %w", model.ErrBad, name, err)
 	}
 	if *allowance -= int64(len(decoded)); *allowance < 0 {
-		return nil, fmt.Errorf("%w: the text exceeds %d bytes in UTF-8", model.ErrBad, maxMessageBody)
+		return nil, fmt.Errorf("%w: in UTF-8, the text exceeds the size limit for a message", model.ErrBad)
 	}
 	if valid, _, replaced := bytes.Cut(decoded, []byte("\ufffd")); replaced {
 		line := 1 + bytes.Count(valid, []byte("\n"))

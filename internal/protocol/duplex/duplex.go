@@ -29,6 +29,7 @@ package duplex
 import (
 	"errors"
 	"io"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -300,9 +301,13 @@ func (c *Conn[T]) waitWhile(limit time.Duration, pending func() bool) {
 
 // Discard reads and discards input, so that the client receives the final item instead of a
 // connection reset. It stops at a deadline, or after 1 MiB, which is more than could have been in
-// flight.
+// flight. A client that has logged in may be writing a message that is too large, and reads only afterward, so its input has no such limit.
 func (c *Conn[T]) Discard() {
-	const maxDiscard = 1 << 20
+	maxDiscard := int64(1 << 20)
+	if c.Turns.budget.Load() != nil {
+		maxDiscard = math.MaxInt64
+	}
+	c.memory.input.Release()
 	c.lock.Lock()
 	if !c.linger {
 		_ = c.conn.SetReadDeadline(time.Now().Add(finalWriteTimeout))

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // BigBody is the size in bytes from which a body is written without copying it.
@@ -16,6 +19,16 @@ const BigBody = 32 << 10
 // inputCopies is the memory of a request relative to its size, because the codecs grow their buffers.
 const inputCopies = 2
 
+// smallInput is the size in bytes up to which a request is never counted. It exceeds the read buffers.
+const smallInput = 128 << 10
+
+// mediumTurn is how long a request of up to budget.FreeInput bytes keeps its hold after it has arrived. That throttles the
+// senders while the log is the bottleneck. A request that takes longer is blocked, and the broker then limits its memory.
+const mediumTurn = time.Second
+
+// mediumUsed counts budget.FreeInput bytes for each request above smallInput that has no hold.
+var mediumUsed atomic.Int64
+
 // memory is a connection's use of the node's budget.
 type memory struct {
 	state int // bytes charged to stateUsed
@@ -23,8 +36,21 @@ type memory struct {
 	// Used only by the reader.
 	received int // bytes of incomplete requests
 	input    *budget.Hold
+	medium   bool // the request counts in mediumUsed
 
 	output []*budget.Hold // used only by the writer
+
+	writeBegan atomic.Int64 // nanoseconds from started to the start of the current write, or 0
+}
+
+var started = time.Now().Add(-1)
+
+func (m *memory) beginWrite() { m.writeBegan.Store(int64(time.Since(started))) }
+
+// WriteStalled reports whether a write has made no progress for budget.StallTime.
+func (c *Conn[T]) WriteStalled() bool {
+	began := time.Duration(c.memory.writeBegan.Load())
+	return began != 0 && time.Since(started)-began >= timing.Timeout(budget.StallTime)
 }
 
 // SetBudget makes the connection's large messages draw on b.
@@ -34,15 +60,26 @@ func (c *Conn[T]) SetBudget(b *budget.Budget) { c.Turns.budget.Store(b) }
 func (c *Conn[T]) reserveInput() error {
 	m := &c.memory
 	b := c.Turns.budget.Load()
-	if m.received <= budget.FreeInput || b == nil {
+	if m.received <= smallInput || b == nil {
 		return nil
 	}
 	if m.input == nil {
+		if m.received <= budget.FreeInput && m.takeMedium(b) {
+			return nil
+		}
 		m.input = b.Hold(budget.Receive, c.Over)
 		m.input.Watch(c.evict)
 	}
 	return m.input.Resize(inputCopies * m.received)
 }
+
+// takeMedium reports whether the request may grow to budget.FreeInput bytes without a hold.
+func (m *memory) takeMedium(b *budget.Budget) bool {
+	m.medium = m.medium || take(&mediumUsed, budget.FreeInput, 0, b.Of(limits.InFlightMemory))
+	return m.medium
+}
+
+func releaseMedium() { mediumUsed.Add(-budget.FreeInput) }
 
 func (m *memory) count(input []byte, err error) {
 	if err != nil { // the request will not be completed
@@ -61,7 +98,14 @@ func (c *Conn[T]) Handle(incomplete int, handle func()) {
 	m := &c.memory
 	size := m.received
 	m.received, c.Turns.input = incomplete, nil
+	if m.medium && incomplete <= smallInput {
+		m.medium = false
+		defer releaseMedium()
+	}
 	if m.input != nil && incomplete <= budget.FreeInput {
+		if size <= budget.FreeInput {
+			defer time.AfterFunc(mediumTurn, m.input.Release).Stop()
+		}
 		held := new(&requestMemory{budget: c.Turns.budget.Load(), hold: m.input, size: size})
 		m.input.Watch(nil) // restarts the clock
 		m.input.Watch((*held).yield)
@@ -177,13 +221,13 @@ func (c *Conn[T]) EndFrame(body, tail []byte, h *budget.Hold) error {
 		}
 		parts := [][]byte{c.Buf, body, slices.Clone(tail)}
 		c.Buf = c.Buf[:0]
-		return c.timed(func() error { return w.WriteParts(parts, budget.Free, h.Moved) })
+		moved := func(n int) {
+			h.Moved(n)
+			c.memory.beginWrite()
+		}
+		return c.timed(func() error { return w.WriteParts(parts, budget.Free, moved) })
 	}
-	step := len(body)
-	if h != nil {
-		step = budget.Free
-	}
-	for part := range slices.Chunk(body, step) {
+	for part := range slices.Chunk(body, budget.Free) {
 		if err := c.Through(part); err != nil {
 			return err
 		}
@@ -198,6 +242,9 @@ func (m *memory) release() {
 	for _, h := range append(m.output, m.input) {
 		h.Release()
 	}
+	if m.medium {
+		releaseMedium()
+	}
 	stateUsed.Add(int64(-m.state))
-	m.state = 0
+	m.state, m.medium = 0, false
 }

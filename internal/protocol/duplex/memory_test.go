@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/protocol/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
@@ -40,6 +42,21 @@ func TestSenderThatStallsInALargeMessageLosesItsTurn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOversizedSendIsRefusedAfterTheEarlierOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := solo.Start(t, master.Config{})
+		server, client := connect()
+		defer client.Close()
+		go stomp.Serve(t.Context(), server, n.Broker, stomp.Options{MaxBody: 1000})
+		const send = "SEND\ndestination:/queue/q\npersistent:true\nreceipt:"
+		go io.WriteString(client, "CONNECT\naccept-version:1.2\n\n\x00"+send+"small\n\nx\x00"+send+"large\ncontent-length:1001\n\n")
+		answers, err := io.ReadAll(client)
+		if !regexp.MustCompile(`(?s)RECEIPT\nreceipt-id:small.*ERROR.*receipt-id:large.*limit of 1000`).Match(answers) {
+			t.Errorf("got %q, %v", answers, err)
+		}
+	})
 }
 
 func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {

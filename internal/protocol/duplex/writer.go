@@ -295,7 +295,9 @@ func (c *Conn[T]) timed(write func() error) error {
 		}
 		c.lock.Unlock()
 	}
+	c.memory.beginWrite()
 	err := write()
+	c.memory.writeBegan.Store(0)
 	c.lock.Lock()
 	c.writer.lastWrite = time.Now()
 	if c.Paid > 0 {

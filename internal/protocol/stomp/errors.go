@@ -142,6 +142,21 @@ func (s *session) fail(receipt string, err error) {
 	s.PushLast(item{frame: s.errorFrame(receipt, err)})
 }
 
+// refuseInput answers a frame that the reader cannot read, after the earlier frames have been executed and answered.
+func (s *session) refuseInput(err error) {
+	r := &reply{last: true, refusal: s.errorFrame(s.reader.Partial().Value("receipt"), &protocolError{badFrame, err.Error()})}
+	answer := func() {
+		s.addPending(r)
+		s.ready(r)
+	}
+	if !s.Turns.Busy(&s.requests) || !s.Turns.Leave(&s.requests, 0, answer) {
+		answer()
+	}
+	s.Discard()
+	s.OutliveHalf(s.notifyClosed)
+	s.Answer(s.notifyClosed)
+}
+
 func (s *session) errorFrame(receipt string, err error) []byte {
 	message, body := describe(err)
 	f := frame.Frame{Command: frame.Error, Body: []byte(body + "\n"), Headers: []frame.Header{

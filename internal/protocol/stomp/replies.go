@@ -13,7 +13,7 @@ type reply struct {
 	refusal   []byte // the ERROR frame that replaces the receipt
 	ready     bool
 	unordered bool // sent as soon as it is ready, regardless of frame order
-	last      bool // the reply to DISCONNECT, which is the last frame
+	last      bool // the last frame, such as the reply to DISCONNECT
 
 	sent      bool
 	followers []item // the deliveries that wait for the reply to their SUBSCRIBE

@@ -183,10 +183,10 @@ func (s *session) readFailed(err error) {
 	case errors.Is(err, frame.ErrMalformed), errors.Is(err, frame.ErrTooBig):
 		if s.IsEnding() {
 			err = nil
+			s.Discard()
 		} else {
-			s.fail("", &protocolError{badFrame, err.Error()})
+			s.refuseInput(err)
 		}
-		s.Discard()
 		s.End(err)
 		return
 	case s.IsEnding(), halfClosed:
