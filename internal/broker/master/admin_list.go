@@ -9,13 +9,12 @@ import (
 
 // A Found is a destination in a listing. Its statistics are computed only on request.
 type Found struct {
-	q        *mailbox // exactly one of q and t is set
-	t        *topic
-	inFlight map[*counters]int
+	q *mailbox // exactly one of q and t is set
+	t *topic
 }
 
 // Destination returns the destination. For a durable subscription, it returns the topic.
-func (f *Found) Destination() message.Destination {
+func (f Found) Destination() message.Destination {
 	if f.t != nil {
 		return f.t.dest
 	}
@@ -23,14 +22,14 @@ func (f *Found) Destination() message.Destination {
 }
 
 // Durable reports whether f is a durable subscription.
-func (f *Found) Durable() bool { return f.q != nil && f.q.durable != nil }
+func (f Found) Durable() bool { return f.q != nil && f.q.durable != nil }
 
 // Stats returns the statistics of the destination.
 func (f *Found) Stats() DestinationStats {
 	if f.t != nil {
-		return f.t.withDurables(f.Counted(), f.inFlight)
+		return f.t.withDurables(f.Counted())
 	}
-	s := f.q.status(f.inFlight[&f.q.stats])
+	s := f.q.status()
 	if f.Durable() {
 		s.User = f.q.shard.master.durables.ownerOf(f.q)
 	}
@@ -42,49 +41,59 @@ func (f *Found) Stats() DestinationStats {
 // a sum over 100,000 queues. For such a sum, a topic also omits the deliveries of its durable subscriptions.
 func (f *Found) Counted() DestinationStats {
 	if f.t != nil {
-		return f.t.status(f.inFlight[&f.t.stats])
+		return f.t.status()
 	}
-	return f.q.counted(f.inFlight[&f.q.stats])
+	return f.q.counted()
 }
 
-// compare orders by kind and name, and durable subscriptions of one topic by their names.
-func (f *Found) compare(o *Found) int {
-	a, b := f.Destination(), o.Destination()
-	if a.Kind != b.Kind {
-		return cmp.Compare(a.Kind.String(), b.Kind.String())
-	}
-	if c := cmp.Compare(a.Name, b.Name); c != 0 || !f.Durable() || !o.Durable() {
+// Compare orders by name, and durable subscriptions of one topic by their names. Both must be in one catalog.
+func (f Found) Compare(o Found) int {
+	c := cmp.Compare(f.Destination().Name, o.Destination().Name)
+	if c != 0 || !f.Durable() {
 		return c
 	}
-	return cmp.Compare(f.q.name, o.q.name)
+	return cmp.Or(cmp.Compare(f.q.name, o.q.name), cmp.Compare(f.q.id, o.q.id))
 }
 
-// A listing is the sorted list of all destinations except temporary ones. It is valid until a
-// destination is added or removed.
-type listing struct {
-	generation uint64
-	all        []Found
+// listed has all destinations except temporary ones. It changes under the registry's lock.
+type listed struct{ queues, topics, durables catalog[Found] }
+
+// topicsAndDurables merges the two lists, so that each topic precedes its subscriptions.
+func (l *listed) topicsAndDurables() []Found {
+	topics, durables := l.topics.all(), l.durables.all()
+	all := make([]Found, 0, len(topics)+len(durables))
+	for _, t := range topics {
+		for len(durables) > 0 && durables[0].q.dest.Name < t.t.dest.Name {
+			all, durables = append(all, durables[0]), durables[1:]
+		}
+		all = append(all, t)
+	}
+	return append(all, durables...)
 }
 
-// Find returns the destinations for which keep returns true, sorted by kind and name. A nil keep
-// selects all. Find returns nil if this node is not the master.
+// Find returns the destinations for which keep returns true, sorted by kind and name. Temporary destinations come
+// last. A nil keep selects all. Find returns nil if this node is not the master.
 func (b *Broker) Find(keep func(*Found) bool) []Found {
-	ms := b.current()
-	if ms == nil {
+	if b.current() == nil {
 		return nil
 	}
-	inFlight := ms.conns.inFlight()
 	out := []Found{}
-	for _, some := range [][]Found{ms.registry.listed(), ms.registry.temporary()} {
-		for i := range some {
-			if keep == nil || keep(&some[i]) {
-				f := some[i]
-				f.inFlight = inFlight
-				out = append(out, f)
-			}
+	b.Walk(func(f *Found) bool {
+		if keep == nil || keep(f) {
+			out = append(out, *f)
 		}
-	}
+		return true
+	})
 	return out
+}
+
+// Durable returns the statistics of one durable subscription, and reports whether it exists.
+func (b *Broker) Durable(client, name string) (DestinationStats, bool) {
+	_, box, err := b.lookupDurable("show subscription", client, name)
+	if err != nil {
+		return DestinationStats{}, false
+	}
+	return (&Found{q: box}).Stats(), true
 }
 
 // Each calls fn with the statistics of each destination, in the order of Find. The argument is
@@ -105,39 +114,15 @@ func (b *Broker) Walk(fn func(*Found) bool) {
 	if ms == nil {
 		return
 	}
-	inFlight := ms.conns.inFlight()
-	var f Found
-	for _, some := range [][]Found{ms.registry.listed(), ms.registry.temporary()} {
+	l := &ms.registry.listed
+	for _, list := range []func() []Found{l.queues.all, l.topicsAndDurables, ms.registry.temporary} {
+		some := list()
 		for i := range some {
-			f = some[i]
-			f.inFlight = inFlight
-			if !fn(&f) {
+			if !fn(&some[i]) {
 				return
 			}
 		}
 	}
-}
-
-func (reg *registry) listed() []Found {
-	generation := reg.generation.Load() + reg.topicsCreated.Load()
-	if l := reg.listing.Load(); l != nil && l.generation == generation {
-		return l.all
-	}
-	reg.mu.RLock()
-	all := make([]Found, 0, len(reg.queues)+len(reg.subs)+len(reg.topics))
-	for _, q := range reg.queues {
-		all = append(all, Found{q: q})
-	}
-	for _, q := range reg.subs {
-		all = append(all, Found{q: q})
-	}
-	for _, t := range reg.topics {
-		all = append(all, Found{t: t})
-	}
-	reg.mu.RUnlock()
-	slices.SortFunc(all, func(a, b Found) int { return a.compare(&b) })
-	reg.listing.Store(&listing{generation, all})
-	return all
 }
 
 // temporary returns the temporary destinations, sorted by kind and name.
@@ -148,6 +133,8 @@ func (reg *registry) temporary() (all []Found) {
 		f.t, _ = x.(*topic)
 		all = append(all, f)
 	}
-	slices.SortFunc(all, func(a, b Found) int { return a.compare(&b) })
+	slices.SortFunc(all, func(a, b Found) int {
+		return cmp.Or(cmp.Compare(a.Destination().Kind.String(), b.Destination().Kind.String()), a.Compare(b))
+	})
 	return all
 }

@@ -127,7 +127,7 @@ func (t *connTable) precede(c *localConn, formerID, formerClient string) {
 	defer t.Unlock()
 	c.formerID, c.formerClient = formerID, formerClient
 	for _, id := range []string{formerID, formerClient} {
-		if _, open := t.all[c]; open && id != "" && formerID != "" {
+		if id != "" && formerID != "" && t.all.has(c) {
 			c.departing.Store(true) // only the first master gets the call of stopDeliveries
 			put(&t.salvaged, id, c)
 		}

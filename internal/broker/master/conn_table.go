@@ -1,10 +1,7 @@
 package master
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -15,12 +12,13 @@ import (
 
 // A connTable has the open connections of the clients. Internal connections are not in it.
 type connTable struct {
-	master   *master
-	accepted atomic.Uint64 // number of accepted connections
+	master    *master
+	accepted  atomic.Uint64 // number of accepted connections
+	consumers catalog[*subscription]
 
 	sync.Mutex
 	closed      bool
-	all         map[*localConn]struct{}
+	all         catalog[*localConn] // changes under the lock
 	clients     map[clientKey]*localConn
 	ids         map[string]*localConn // by ConnInfo.ID
 	salvaged    map[string]*localConn // see precede
@@ -30,7 +28,7 @@ type connTable struct {
 }
 
 func (t *connTable) init(ms *master) {
-	t.master, t.all, t.closedStats = ms, map[*localConn]struct{}{}, map[string]ProtocolStats{}
+	t.master, t.closedStats = ms, map[string]ProtocolStats{}
 	t.clients, t.ids = map[clientKey]*localConn{}, map[string]*localConn{}
 }
 
@@ -39,7 +37,7 @@ func (t *connTable) close() []*localConn {
 	t.Lock()
 	defer t.Unlock()
 	t.closed = true
-	return slices.Collect(maps.Keys(t.all))
+	return t.list()
 }
 
 // byID returns the connection with a ConnInfo.ID, or nil.
@@ -57,16 +55,7 @@ func (t *connTable) byClient(key clientKey) *localConn {
 }
 
 // list returns the open connections, the oldest first.
-func (t *connTable) list() []*localConn {
-	t.Lock()
-	all := make([]*localConn, 0, len(t.all))
-	for c := range t.all {
-		all = append(all, c)
-	}
-	t.Unlock()
-	slices.SortFunc(all, func(a, b *localConn) int { return cmp.Compare(a.id, b.id) })
-	return all
-}
+func (t *connTable) list() []*localConn { return t.all.all() }
 
 // connectDirect opens the connection of an authenticated client of the master's own ports.
 func (t *connTable) connectDirect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.Conn, err error) {
@@ -195,7 +184,7 @@ func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
 	}
 	t.ids[info.ID] = c
 	t.last.add(c)
-	t.all[c] = struct{}{}
+	t.all.add(c)
 	return nil, nil
 }
 
@@ -206,7 +195,7 @@ func (t *connTable) checkNamesakesLocked(c *localConn) error {
 	if c.Info().Cluster == "" {
 		return nil
 	}
-	for o := range t.all {
+	for _, o := range t.list() {
 		self, other := c.Info(), o.Info()
 		isNamesake := broker.MayBeSame(o.neighbour, c.neighbour) && other.Cluster != "" && other.Cluster != self.Cluster
 		if multiHop := self.Relays || other.Relays; !isNamesake || !multiHop {
@@ -242,7 +231,7 @@ func (t *connTable) disconnect(c *localConn) {
 	if c.room != nil {
 		c.room.Close()
 	}
-	delete(t.all, c)
+	t.all.remove(c)
 	if t.clients[c.clientKey()] == c {
 		delete(t.clients, c.clientKey())
 	}

@@ -136,6 +136,7 @@ func (reg *registry) isSubscribed(t *topic) bool {
 func (reg *registry) removeTopicLocked(t *topic) {
 	t.setRetroactive(nil)
 	delete(reg.topics, t.dest.Name)
+	reg.listed.topics.remove(Found{t: t})
 	reg.topicNames.Delete(t.dest.Name, 0)
 	reg.resources.release(&t.charge)
 	reg.stored.remove(t.dest.Name)

@@ -51,8 +51,8 @@ type registry struct {
 	resent          map[string][]*message.Message // non-persistent messages that wait for such a queue; see resend
 	routes          routeCache
 
-	listing       atomic.Pointer[listing] // cached result of the last listing
-	topicsCreated atomic.Uint64           // counts the topics created, because creating a topic does not increment generation
+	listed        listed
+	topicsCreated atomic.Uint64 // numbers the topics
 }
 
 // A subscriber identifies a durable subscription.
@@ -145,6 +145,7 @@ func (reg *registry) addDurable(id store.QueueID, name string, sub *store.Subscr
 		b.charge = reg.resources.force(durableCharge("", sub, sel))
 	}
 	reg.subs[subscriber{sub.Client, sub.Name}] = b
+	reg.listed.durables.add(Found{q: b})
 	if !b.ofBridge() { // a bridge's consumer announces the demand, with its path
 		ms.advisor.enqueueVirtual(&Event{Kind: DestinationAdded, Destination: b.dest, Durable: sub})
 	}
@@ -177,6 +178,7 @@ func (reg *registry) removeDurable(b *mailbox) {
 	if reg.subs[key] == b {
 		delete(reg.subs, key)
 	}
+	reg.listed.durables.remove(Found{q: b})
 	own := reg.clients[key.client]
 	if i := slices.Index(own, b); i >= 0 {
 		own = slices.Delete(own, i, i+1)
@@ -250,6 +252,7 @@ func (reg *registry) addQueue(b *mailbox) {
 func (reg *registry) indexQueue(b *mailbox) {
 	name := b.dest.Name
 	reg.queues[name] = b
+	reg.listed.queues.add(Found{q: b})
 	reg.queueNames.Add(name, 0, b)
 	if reg.master.separators.unconverted(name) {
 		reg.unconverted.Add(name, 0, b)
@@ -275,6 +278,7 @@ func (reg *registry) attach(s *subscription, boxes []*mailbox) {
 // dropQueue removes a queue from the registry. The lock is held.
 func (reg *registry) dropQueue(b *mailbox) {
 	delete(reg.queues, b.dest.Name)
+	reg.listed.queues.remove(Found{q: b})
 	reg.queueNames.Delete(b.dest.Name, 0)
 	reg.unconverted.Delete(b.dest.Name, 0)
 	reg.count(b.dest, -1)

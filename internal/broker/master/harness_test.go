@@ -199,7 +199,7 @@ func (r *rig) running() bool {
 	return !blocked && current != nil && current.ctx.Err() == nil
 }
 
-// checkBalances fails the test if the balance of a destination is wrong in a running broker.
+// checkBalances fails the test if the balance or the in-flight count of a destination is wrong in a running broker.
 func (r *rig) checkBalances() {
 	r.t.Helper()
 	if !r.running() || r.t.Failed() {
@@ -208,10 +208,15 @@ func (r *rig) checkBalances() {
 	for round := 0; ; round++ {
 		all := r.b.Destinations()
 		i := slices.IndexFunc(all, func(s DestinationStats) bool { return s.Balance.Unaccounted() != 0 })
-		if i < 0 {
+		miscounted := r.b.current().miscountedInFlight()
+		switch {
+		case i < 0 && miscounted == nil:
 			return
-		}
-		if round == 1000 {
+		case round < 1000:
+		case i < 0:
+			r.t.Errorf("%s: its consumers do not hold %d deliveries", miscounted.dest, miscounted.stats.inFlight.Load())
+			return
+		default:
 			r.t.Errorf("%s: %d messages are unaccounted for: %+v", all[i].Destination, all[i].Balance.Unaccounted(), all[i].Balance)
 			return
 		}

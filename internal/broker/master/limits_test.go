@@ -277,13 +277,7 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 	r := newRig(t, func(cfg *Config) { cfg.Limits.Quotas, cfg.Now = &q, c.now })
 	t.Cleanup(func() {
 		now := r.b.current()
-		now.conns.Lock()
-		var all []broker.Conn
-		for c := range now.conns.all {
-			all = append(all, c)
-		}
-		now.conns.Unlock()
-		for _, c := range all {
+		for _, c := range now.conns.list() {
 			c.Close()
 		}
 		r.quiet()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/ordered"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -84,7 +85,7 @@ type mailbox struct {
 	alarm         int64    // time of the next dispatch without an event
 	alarmAt       int      // index in the alarm heap plus 1; 0: no alarm
 	expiry        int64    // time of the next expiry scan
-	pulls         []pullWaiter
+	pulls         ordered.List[pullWaiter]
 	held          heldMessages
 	withheld      withheldMessages
 	startExcess   volume        // messages beyond the limits when this term began or they changed; see binsOverflow

@@ -305,6 +305,7 @@ func (s *resumingSub) finishClaims() {
 		d := &a.delivery.Delivery
 		sub.Add(d, a.priority)
 		sub.countUnacked(a.delivery.cost())
+		a.delivery.countInFlight(1)
 		if a.Has(relaywire.DeliveryCounted) {
 			sub.Mark(d, broker.Retrying)
 		}

@@ -69,6 +69,20 @@ func (s *Scope) Destination(d message.Destination) (DestinationStats, bool) {
 	return s.b.Destination(d)
 }
 
+func (s *Scope) Durable(client, name string) (DestinationStats, bool) {
+	if d, exists := s.b.Durable(client, name); exists && s.sees(d.Destination) {
+		return d, true
+	}
+	return DestinationStats{}, false
+}
+
+// SubscribersOf returns those of Destinations and Consumers that are durable subscriptions or consumers of d.
+func (s *Scope) SubscribersOf(d message.Destination) (durables []DestinationStats, consumers []ConsumerStats) {
+	durables, consumers = s.b.DurablesOf(d)
+	return visible(s, durables, func(d *DestinationStats) message.Destination { return d.Destination }),
+		visible(s, append(s.b.ConsumersOf(d), consumers...), func(c *ConsumerStats) message.Destination { return c.Spec.Destination })
+}
+
 func (s *Scope) Consumers() []ConsumerStats {
 	return visible(s, s.b.Consumers(), func(c *ConsumerStats) message.Destination { return c.Spec.Destination })
 }

@@ -410,7 +410,7 @@ func (s *shard) act(box *mailbox, now int64) {
 		box.endUnusedTurns()
 	}
 	s.skipTurns(box)
-	if len(box.pulls) > 0 {
+	if box.pulls.Len() > 0 {
 		s.checkPulls(box, now)
 	}
 	s.alarms.at(box, queue.Earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt()))
@@ -672,8 +672,8 @@ func (s *shard) now() int64 {
 		s.alarms.setBack(back)
 		for box := range s.boxes {
 			box.expiry = max(box.expiry-back, 0)
-			for i := range box.pulls {
-				if p := &box.pulls[i]; p.deadline > 0 {
+			for p := range box.pulls.All() { // their order stays the same
+				if p.deadline > 0 {
 					p.deadline -= back
 				}
 			}

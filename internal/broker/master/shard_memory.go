@@ -108,7 +108,7 @@ const spareMachines = 1024
 
 // hasRequests reports whether a browser, a pull or an operator's request depends on the machine of the mailbox.
 func (b *mailbox) hasRequests() bool {
-	return len(b.browsers) > 0 || len(b.pulls) > 0 || b.selections.Load() != 0
+	return len(b.browsers) > 0 || b.pulls.Len() > 0 || b.selections.Load() != 0
 }
 
 // releaseIdle releases the idle machines. It runs at each scan, and when the number of machines has

@@ -24,6 +24,7 @@ type counters struct {
 	dead          atomic.Uint64 // moved to a dead letter queue
 	redelivered   atomic.Uint64 // deliveries of messages that may have been delivered before
 	discarded     atomic.Uint64 // messages dropped because a topic subscriber was too slow
+	inFlight      atomic.Int64  // unacknowledged deliveries; see countInFlight
 	consumers     atomic.Int64
 	producers     atomic.Int64
 	volatile      atomic.Int64 // pending messages that are not in the store
@@ -148,20 +149,9 @@ func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 	q, t := ms.registry.find(d)
 	switch {
 	case q != nil:
-		n := 0
-		for _, l := range q.consumers() {
-			n += l.sub.holds(q)
-		}
-		return q.status(n), true
+		return q.status(), true
 	case t != nil:
-		sources, inFlight := t.listeners(), map[*counters]int{}
-		for _, box := range ms.registry.durablesOf(d.Name) {
-			sources = append(sources, box.consumers()...)
-		}
-		for _, l := range sources {
-			l.sub.countHeld(inFlight)
-		}
-		return t.withDurables(t.status(inFlight[&t.stats]), inFlight), true
+		return t.withDurables(t.status()), true
 	}
 	return DestinationStats{}, false
 }
@@ -182,45 +172,16 @@ func (reg *registry) find(d message.Destination) (q *mailbox, t *topic) {
 	return q, t
 }
 
-// inFlight counts the unacknowledged deliveries of each destination. The key is the destination's
-// counters.
-func (t *connTable) inFlight() map[*counters]int {
-	all := map[*counters]int{}
-	for _, c := range t.list() {
-		for _, s := range c.subscriptions() {
-			s.countHeld(all)
-		}
+// countInFlight adds n to the unacknowledged deliveries of d's mailbox and topic. A delivery does not count while
+// a transaction has acknowledged it. The subscription's Mu is held.
+func (d *delivery) countInFlight(n int64) {
+	if d.source == nil {
+		return
 	}
-	return all
-}
-
-func (s *subscription) countHeld(all map[*counters]int) {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	for d := range s.outstanding() {
-		if d.Tx() != nil || d.source == nil {
-			continue
-		}
-		all[&d.source.box.stats]++
-		if d.topic != nil {
-			all[d.topic]++
-		}
+	d.source.box.stats.inFlight.Add(n)
+	if d.topic != nil {
+		d.topic.inFlight.Add(n)
 	}
-}
-
-// holds returns the number of the subscription's unacknowledged deliveries from a mailbox.
-func (s *subscription) holds(q *mailbox) (n int) {
-	if s.pool == nil {
-		return s.Outstanding()
-	}
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	for d := range s.outstanding() {
-		if d.Tx() == nil && d.source.box == q {
-			n++
-		}
-	}
-	return n
 }
 
 // boxes returns the mailboxes of all queues, temporary queues and durable subscriptions.
@@ -265,9 +226,9 @@ func (d *registry) allTopics() []*topic {
 	return all
 }
 
-func (t *topic) status(inFlight int) DestinationStats {
+func (t *topic) status() DestinationStats {
 	durables := t.master.registry.durablesOf(t.dest.Name)
-	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy()}
+	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: int(t.stats.inFlight.Load()), Policy: t.policy()}
 	if t.owner != nil {
 		s.Owner = t.owner.ID()
 	}
@@ -279,9 +240,9 @@ func (t *topic) status(inFlight int) DestinationStats {
 
 // withDurables adds the deliveries of the topic's messages to durable subscriptions. The sums for
 // the broker omit them, because each subscription counts them too.
-func (t *topic) withDurables(s DestinationStats, inFlight map[*counters]int) DestinationStats {
+func (t *topic) withDurables(s DestinationStats) DestinationStats {
 	c := t.durableStats.counts()
-	s.InFlight += inFlight[&t.durableStats]
+	s.InFlight += int(t.durableStats.inFlight.Load())
 	s.Dispatched += c.Dispatched
 	s.Redelivered += c.Redelivered
 	s.Dequeued += c.Dequeued
@@ -312,8 +273,8 @@ func (b *mailbox) topicCounters(d message.Destination) *counters {
 	return &b.lastTopic.stats
 }
 
-func (b *mailbox) status(inFlight int) DestinationStats {
-	s := b.counted(inFlight)
+func (b *mailbox) status() DestinationStats {
+	s := b.counted()
 	if b.id == 0 {
 		return s
 	}
@@ -328,9 +289,9 @@ func (b *mailbox) status(inFlight int) DestinationStats {
 }
 
 // counted returns the statistics of a mailbox that are available without the store.
-func (b *mailbox) counted(inFlight int) DestinationStats {
+func (b *mailbox) counted() DestinationStats {
 	s := DestinationStats{
-		Destination: b.dest, Durable: b.durable, Active: b.active.Load(), InFlight: inFlight, Policy: b.policy(), Memory: b.stats.memory.Load(),
+		Destination: b.dest, Durable: b.durable, Active: b.active.Load(), InFlight: int(b.stats.inFlight.Load()), Policy: b.policy(), Memory: b.stats.memory.Load(),
 		Counts: b.stats.counts(), Pending: uint64(max(b.stats.volatile.Load(), 0)),
 		Spilled: uint64(max(b.stats.spilled.Load(), 0)),
 	}
@@ -348,12 +309,7 @@ func (b *Broker) Connections() []ConnStats {
 	if ms == nil {
 		return nil
 	}
-	all := ms.conns.list()
-	out := make([]ConnStats, len(all))
-	for i, c := range all {
-		out[i] = c.status()
-	}
-	return out
+	return describe(ms.conns.list(), (*localConn).status)
 }
 
 func (c *localConn) status() ConnStats {
@@ -372,9 +328,7 @@ func (b *Broker) ConnectionCount() int {
 	if ms == nil {
 		return 0
 	}
-	ms.conns.Lock()
-	defer ms.conns.Unlock()
-	return len(ms.conns.all)
+	return ms.conns.all.len()
 }
 
 // producers returns the producers of a connection.

@@ -32,15 +32,7 @@ func (b *Broker) Consumers() []ConsumerStats {
 	if ms == nil {
 		return nil
 	}
-	var all []ConsumerStats
-	for _, c := range ms.conns.list() {
-		subs := c.subscriptions()
-		slices.SortFunc(subs, func(a, b *subscription) int { return cmp.Compare(a.number, b.number) })
-		for _, s := range subs {
-			all = append(all, s.stats())
-		}
-	}
-	return all
+	return describe(ms.conns.consumers.all(), (*subscription).stats)
 }
 
 // ConsumersOf returns the subscriptions that consume from a destination.
@@ -61,6 +53,21 @@ func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
 	return all
 }
 
+// DurablesOf returns the durable subscriptions that match a topic, and their consumers.
+func (b *Broker) DurablesOf(d message.Destination) (durables []DestinationStats, consumers []ConsumerStats) {
+	ms := b.current()
+	if ms == nil || d.Kind != message.Topic {
+		return nil, nil
+	}
+	for _, box := range ms.registry.durablesOf(d.Name) {
+		durables = append(durables, (&Found{q: box}).Stats())
+		for _, l := range box.consumers() {
+			consumers = append(consumers, l.sub.stats())
+		}
+	}
+	return durables, consumers
+}
+
 func (s *subscription) stats() ConsumerStats {
 	st := ConsumerStats{ID: s.ID(), Conn: s.conn.ID(), Spec: s.Spec(), Outstanding: s.Outstanding(), Dispatched: s.dispatched.Load(), Dequeued: s.dequeued.Load()}
 	s.Mu.Lock()
@@ -76,7 +83,7 @@ func (s *subscription) stats() ConsumerStats {
 	st.Unread = s.conn.room.Full()
 	for _, l := range s.currentSources() {
 		if l.box.dest.Kind.IsTopic() {
-			st.Waiting += l.box.status(0).Pending
+			st.Waiting += l.box.status().Pending
 			st.Discarded += l.box.stats.discarded.Load()
 		}
 	}
@@ -184,7 +191,7 @@ func (b *Broker) Protocols() []ProtocolStats {
 	for name, closed := range ms.conns.closedStats {
 		all[name] = closed
 	}
-	for c := range ms.conns.all {
+	for _, c := range ms.conns.list() {
 		p := all[c.protocol()]
 		p.Connections++
 		p.add(&c.stats)
@@ -207,7 +214,7 @@ func (c *localConn) protocol() string {
 
 // retainStatsLocked adds the counters of a closing connection to the totals of its protocol.
 func (t *connTable) retainStatsLocked(c *localConn) {
-	if _, exists := t.all[c]; exists {
+	if t.all.has(c) {
 		p := t.closedStats[c.protocol()]
 		p.add(&c.stats)
 		t.closedStats[c.protocol()] = p

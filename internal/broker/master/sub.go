@@ -104,6 +104,7 @@ func (s *subscription) push(d *delivery) bool {
 	if !d.End {
 		s.Add(&d.Delivery, d.Message.Priority)
 		s.countUnacked(d.cost())
+		d.countInFlight(1)
 	}
 	s.Mu.Unlock()
 	s.warnIfPaused()

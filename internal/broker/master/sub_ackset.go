@@ -12,9 +12,10 @@ type ackSet struct {
 	source  *source // nil if the set is empty
 	entries []*queue.Entry
 	one     [1]*queue.Entry
-	more    []ackSet     // deliveries from other sources
-	topics  []*counters  // Delivery.topic of the deliveries from all sources
-	topic   [1]*counters // saves an allocation, like one
+	more    []ackSet        // deliveries from other sources
+	moreAt  map[*source]int // the index in more
+	topics  []*counters     // Delivery.topic of the deliveries from all sources
+	topic   [1]*counters    // saves an allocation, like one
 	outcome broker.Outcome
 	held    []*delivery // deliveries that a transaction holds until it ends
 }
@@ -35,12 +36,11 @@ func (a *ackSet) add(d *delivery) {
 		a.entries = append(a.entries, e)
 		return
 	}
-	for i := range a.more {
-		if m := &a.more[i]; m.source == l {
-			m.entries = append(m.entries, e)
-			return
-		}
+	if i, known := a.moreAt[l]; known {
+		a.more[i].entries = append(a.more[i].entries, e)
+		return
 	}
+	put(&a.moreAt, l, len(a.more))
 	a.more = append(a.more, ackSet{source: l, entries: []*queue.Entry{e}})
 }
 

@@ -6,13 +6,13 @@ import (
 )
 
 func (s *subscription) Close(done func(error)) {
-	disown(s.conn, &s.conn.mu.subs, s)
+	s.conn.removeSubscription(s)
 	s.end(queue.Seen)
 	s.conn.submit(&op{name: "unsubscribe", done: done})
 }
 
 func (s *subscription) CloseAfter(last int64, done func(error)) {
-	disown(s.conn, &s.conn.mu.subs, s)
+	s.conn.removeSubscription(s)
 	if last == broker.DeliveriesUnknown {
 		s.end(queue.Seen)
 	} else {
@@ -39,6 +39,11 @@ func (s *subscription) endAfter(seen uint64, why queue.Reason) {
 	}
 	if s.Counts().Staged > 0 {
 		s.conn.master.orphanAcks.add(s.outstanding())
+	}
+	for d := range s.outstanding() {
+		if d.Tx() == nil {
+			d.countInFlight(-1)
+		}
 	}
 	s.countUnacked(-s.unackedBytes)
 	sources := s.sources

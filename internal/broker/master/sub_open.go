@@ -185,7 +185,7 @@ func (s *subscription) register(authorized *broker.Principal, opened uint64) err
 	if !c.master.advisor.off {
 		s.advised = s.matchingSubjects()
 	}
-	if !own(c, &c.mu.subs, s) {
+	if !c.addSubscription(s) {
 		s.end(queue.Seen)
 		return broker.ClosedError("subscribe")
 	}

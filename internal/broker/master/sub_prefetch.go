@@ -1,12 +1,11 @@
 package master
 
 import (
-	"slices"
+	"cmp"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/queue"
 )
 
 func (s *subscription) SetPrefetch(n int) {
@@ -98,7 +97,7 @@ func (s *subscription) requestFromAll(p *pullRequest, n int, wait time.Duration)
 				p.mailboxEmpty()
 				return
 			}
-			l.box.pulls = append(l.box.pulls, pullWaiter{l.consumer, p})
+			l.awaitPull(p)
 		}})
 	}
 }
@@ -122,10 +121,45 @@ type pullRequest struct {
 	left     atomic.Int64 // with several mailboxes, the number that may still have a message
 }
 
-// A pullWaiter is a consumer with a pending pullRequest.
+// A pullWaiter is a source with a pullRequest. It stays in mailbox.pulls after the request is satisfied, until its
+// deadline, the next request or the end of the source. A dispatch therefore checks only the waiters that are due.
 type pullWaiter struct {
-	consumer *queue.Consumer
+	source *source
 	*pullRequest
+}
+
+// Compare orders by deadline. Requests without one come last.
+func (w pullWaiter) Compare(o pullWaiter) int {
+	return cmp.Or(cmp.Compare(uint64(w.deadline), uint64(o.deadline)), cmp.Compare(w.sub.serial, o.sub.serial))
+}
+
+// unsatisfied reports whether the consumer still waits for a message of the request. The shard calls it.
+func (w pullWaiter) unsatisfied() bool {
+	m, c := w.source.box.machine, w.source.consumer
+	return w.current() && (m == nil || c.Gone() || m.Flowing(c) > 0)
+}
+
+// awaitPull makes p the request of the source. The shard calls it.
+func (l *source) awaitPull(p *pullRequest) {
+	l.forgetPull()
+	l.pull = p
+	l.box.pulls.Add(pullWaiter{l, p})
+}
+
+// forgetPull removes the source from mailbox.pulls. The shard calls it.
+func (l *source) forgetPull() {
+	if l.pull != nil {
+		l.box.pulls.Delete(pullWaiter{l, l.pull})
+		l.pull = nil
+	}
+}
+
+// cancelPull reports an empty mailbox to the source's request, if it has an unsatisfied one. The shard calls it.
+func (l *source) cancelPull() {
+	w := pullWaiter{l, l.pull}
+	if l.forgetPull(); w.pullRequest != nil && w.unsatisfied() {
+		w.mailboxEmpty()
+	}
 }
 
 // mailboxEmpty records that one of the request's mailboxes has no message for it.
@@ -176,34 +210,36 @@ func (s *shard) pull(l *source, n int, p *pullRequest) {
 		return
 	}
 	l.box.machine.Flow(l.consumer, n)
-	l.box.pulls = append(l.box.pulls, pullWaiter{l.consumer, p})
+	l.awaitPull(p)
 	s.mark(l.box)
 }
 
-// checkPulls completes the pull requests that are satisfied or have timed out. It runs after a
+// checkPulls completes the pull requests whose deadline has come. It runs after a
 // dispatch.
 func (s *shard) checkPulls(box *mailbox, now int64) {
 	var empty []pullWaiter
-	box.pulls = slices.DeleteFunc(box.pulls, func(w pullWaiter) bool {
-		switch {
-		case !w.current():
-			return true
-		case w.consumer.Gone():
-		case box.machine.Flowing(w.consumer) == 0:
-			return true // the consumer has received all requested messages
-		case w.deadline == 0 && box.machine.Dry(w.consumer), w.deadline > 0 && now >= w.deadline:
-		default:
-			return false
+	var ended []*source
+	for w := range box.pulls.All() {
+		if w.deadline < 0 || w.deadline > now {
+			break
 		}
-		empty = append(empty, w)
-		return true
-	})
+		if w.unsatisfied() {
+			if w.deadline == 0 && !box.machine.Dry(w.source.consumer) {
+				continue
+			}
+			empty = append(empty, w)
+		}
+		ended = append(ended, w.source)
+	}
+	for _, l := range ended {
+		l.forgetPull()
+	}
 	if len(empty) > 0 && box.durable != nil {
 		box.noteEmptyPull()
 	}
 	for _, w := range empty {
-		if !w.consumer.Gone() && w.consumer.Pool == nil {
-			box.machine.Flow(w.consumer, 0) // after the loop, because Dry is then false for all consumers of the view
+		if c := w.source.consumer; !c.Gone() && c.Pool == nil {
+			box.machine.Flow(c, 0) // after the loop, because Dry is then false for all consumers of the view
 		}
 		w.mailboxEmpty()
 	}
@@ -212,22 +248,19 @@ func (s *shard) checkPulls(box *mailbox, now int64) {
 // cancelPulls reports an empty mailbox to all pending pull requests, because the mailbox is being
 // removed.
 func (b *mailbox) cancelPulls() {
-	pulls := b.pulls
-	b.pulls = nil
-	for _, w := range pulls {
-		w.mailboxEmpty()
+	for _, w := range b.pulls.Slice() {
+		w.source.cancelPull()
 	}
 }
 
 // nextPull returns the earliest deadline of the pending pull requests, or 0 if there is none.
 func (b *mailbox) nextPull() int64 {
-	first := int64(0)
-	for _, w := range b.pulls {
-		if w.deadline > 0 && (first == 0 || w.deadline < first) {
-			first = w.deadline
+	for w := range b.pulls.All() {
+		if w.deadline != 0 {
+			return max(w.deadline, 0)
 		}
 	}
-	return first
+	return 0
 }
 
 func (c *localConn) PolicyPrefetch(spec *broker.Spec) int {

@@ -132,7 +132,7 @@ func (s *subscription) consumeInParts(a *ackSet, how broker.Outcome) {
 	for i := range a.more {
 		s.consumeInParts(&a.more[i], how)
 	}
-	a.entries, a.more = nil, nil
+	a.entries, a.more, a.moreAt = nil, nil, nil
 }
 
 func ackApplied(o *op, res store.Result) error {
@@ -159,6 +159,7 @@ func (s *subscription) take(op string, a *ackSet, span broker.Span, tx *transact
 	}
 	n := s.Take(span, tx.public(), func(taken *broker.Delivery) {
 		d := deliveryOf(taken)
+		d.countInFlight(-1)
 		if tx != nil {
 			a.held = append(a.held, d)
 		} else {
@@ -186,8 +187,12 @@ func (s *subscription) release(a *ackSet, settled bool) {
 	s.Mu.Lock()
 	closed := s.Closed()
 	for _, d := range a.held {
-		if s.Unstage(&d.Delivery, settled); settled && !closed {
+		switch s.Unstage(&d.Delivery, settled); {
+		case closed:
+		case settled:
 			s.countUnacked(-d.cost())
+		default:
+			d.countInFlight(1)
 		}
 	}
 	s.Mu.Unlock()

@@ -203,7 +203,7 @@ func (w *slowMonitor) abort(c *localConn, slow []slowConsumer, now time.Time) {
 	}
 	for _, l := range slow {
 		log.Info(fmt.Sprintf("aborting slow consumer: %s for destination:%s", l.sub.ID(), l.sub.spec.Destination))
-		disown(c, &c.mu.subs, l.sub)
+		c.removeSubscription(l.sub)
 		l.sub.end(queue.Seen)
 		out.Abort(l.sub, l.reason(now))
 	}

@@ -21,6 +21,7 @@ type source struct {
 	declined *declined   // nil until the consumer declines a message; only the shard uses it
 
 	route routeSelection // only the shard uses it
+	pull  *pullRequest   // its request in mailbox.pulls, or nil; only the shard uses it
 
 	asked, trial *trial // its pending trial, and the last one that has delivered a suspect; guarded by trials.mu
 	admitted     *trial // see trial.deliver; only the shard uses it
@@ -127,7 +128,7 @@ func (l *source) detach(why queue.Reason) {
 	box.lastUse.use(l.sub.conn.master.now())
 	box.removeConsumer(l)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-		if box.machine != nil {
+		if l.cancelPull(); box.machine != nil {
 			box.machine.Leave(l.consumer, why)
 			box.shard.releaseHeld(box)
 			box.reviewReplay()

@@ -312,6 +312,7 @@ func (reg *registry) addTopic(d message.Destination, taken charge) *topic {
 	t.lastUse.begin(reg.master.now())
 	t.charge, t.number = taken, reg.topicsCreated.Add(1)
 	reg.topics[d.Name] = t
+	reg.listed.topics.add(Found{t: t})
 	reg.topicNames.Add(d.Name, 0, t)
 	reg.stored.add(t, ordinaryTopic)
 	reg.count(d, 1)

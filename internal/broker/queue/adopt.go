@@ -64,8 +64,8 @@ func (m *Machine) Adopt(claim Claim, c *Consumer) *Entry {
 		m.Grant(c, -1)
 	}
 	e.holdsCredit, e.Redelivered, e.Inherited = claim.HoldsCredit, claim.Redelivered, claim.Inherited
-	m.set(e, Delivered)
 	e.consumer, e.purged = c, claim.Purged
+	m.set(e, Delivered)
 	if e.Group != "" {
 		g, only := m.groupOf(e), m.cs.owner()
 		if g.owner != nil && g.owner != c && g.out == 0 { // the owner's messages would overtake this one

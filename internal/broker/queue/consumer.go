@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"slices"
 	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/base/ordered"
 )
 
 // A Consumer receives messages from one Machine. The caller sets the exported fields before Add.
@@ -27,10 +29,12 @@ type Consumer struct {
 
 	machine    *Machine
 	view       *view
-	served     uint64 // value of consumers.clock at the last delivery to this consumer
-	owns       int    // number of message groups owned
+	served     uint64               // value of consumers.clock at the last delivery to this consumer
+	delivered  ordered.List[placed] // its Delivered entries
+	groups     ordered.List[*group] // the message groups that it owns
 	parked     groupHeap
-	flowCredit int // the part of Credit that is not returned when a delivery is settled
+	flowCredit int  // the part of Credit that is not returned when a delivery is settled
+	enlisted   bool // it is in view.receivers
 	removed    bool
 	refused    bool // Admit has refused the last entry
 	incumbent  bool // see RestoreExclusive
@@ -111,7 +115,7 @@ func (m *Machine) Add(c *Consumer) {
 	m.cs.add(c)
 	m.viewOf(c).add(c)
 	m.reportStarted(c)
-	if c.Exclusive {
+	if m.cs.owner() == c {
 		m.regroup()
 	}
 	m.activate(c.view)
@@ -148,6 +152,7 @@ func (m *Machine) Remove(c *Consumer, failed bool) { m.Leave(c, reason(failed)) 
 // Leave removes c. Its unacknowledged messages return to their positions in the queue, with the
 // given reason.
 func (m *Machine) Leave(c *Consumer, reason Reason) {
+	wasOwner := m.cs.owner() == c
 	if !m.cs.remove(c) {
 		return
 	}
@@ -157,19 +162,13 @@ func (m *Machine) Leave(c *Consumer, reason Reason) {
 	m.disownAll(c)
 	v := c.view
 	v.remove(c)
-	var delivered []*Entry
-	for _, e := range m.window.live() {
-		if e.state == Delivered && e.consumer == c {
-			delivered = append(delivered, e)
-		}
-	}
-	for _, e := range delivered {
-		m.GiveBack(e, c, reason)
+	for _, e := range c.delivered.Slice() {
+		m.GiveBack(e.Entry, c, reason)
 	}
 	if len(v.members) == 0 {
 		m.dropView(v)
 	}
-	if c.Exclusive {
+	if wasOwner {
 		m.regroup()
 		m.activateAll()
 	}

@@ -6,10 +6,11 @@ func (m *Machine) Grant(c *Consumer, n int) {
 	if c.Pool != nil {
 		c.Pool.Give(n)
 	} else if !c.removed {
-		before := c.Credit > 0
-		c.Credit += n
-		if now := c.Credit > 0; now != before {
-			c.view.countCredit(now)
+		switch c.Credit += n; {
+		case c.Credit > 0 && !c.enlisted:
+			c.view.enlist(c)
+		case c.Credit <= 0 && c.enlisted:
+			c.view.delist(c)
 		}
 	}
 	if !c.removed {
@@ -45,7 +46,7 @@ func (m *Machine) take(c *Consumer) (ok, owed bool) {
 		return false, false
 	}
 	if c.Credit--; c.Credit == 0 {
-		c.view.countCredit(false)
+		c.view.delist(c)
 	}
 	if c.flowCredit > 0 {
 		c.flowCredit--

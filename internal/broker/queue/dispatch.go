@@ -63,7 +63,9 @@ func (m *Machine) waitForCredit() (more bool) {
 		if v.pooled == 0 {
 			continue
 		}
-		m.skip(v)
+		if m.skip(v); m.exhausted(v) {
+			continue
+		}
 		for _, c := range v.members {
 			switch {
 			case c.Pool == nil || c.withheld() || m.Dry(c):
@@ -104,13 +106,7 @@ func (m *Machine) returnLoans() {
 }
 
 // skip advances the cursor of v past entries that are not Ready.
-func (m *Machine) skip(v *view) {
-	i := m.seek(v)
-	for i < len(m.window.list) && m.window.list[i].state != Ready {
-		i++
-	}
-	m.setCursor(v, i)
-}
+func (m *Machine) skip(v *view) { m.setCursor(v, m.window.nextReady(m.seek(v))) }
 
 // blocked reports whether all deliveries are currently suspended.
 func (m *Machine) blocked(now int64) bool {
@@ -184,12 +180,9 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 	w := &m.window
 	stuck := stuck{at: -1}
 	alone := len(m.active) == 1 && m.cs.exclusive == 0
-	i := m.seek(v)
-	for ; i < len(w.list); i++ {
+	i := w.nextReady(m.seek(v))
+	for ; i < len(w.list); i = w.nextReady(i + 1) {
 		e := w.list[i]
-		if e.state != Ready {
-			continue
-		}
 		if !m.reaches(v, e.Place) {
 			break
 		}
@@ -272,8 +265,8 @@ func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 	if c.Room != nil {
 		c.Room.Fill(int64(e.Size))
 	}
-	m.set(e, Delivered)
 	e.consumer = c
+	m.set(e, Delivered)
 	m.cs.clock++
 	c.served = m.cs.clock
 	c.view.next(c)

@@ -154,6 +154,11 @@ type Entry struct {
 	heapIndex int32  // 1-based position in the delay heap, or 0
 }
 
+// A placed is an Entry in a list that is ordered by Place.
+type placed struct{ *Entry }
+
+func (p placed) Compare(o placed) int { return p.Place.Compare(o.Place) }
+
 // State returns the state of the entry.
 func (e *Entry) State() State { return e.state }
 

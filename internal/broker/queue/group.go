@@ -45,7 +45,7 @@ func (m *Machine) EvictGroups(bytes, keep int) {
 	for bytes > 0 && len(m.groups.byName) > keep && m.groups.idle.Len() > 0 {
 		old := m.groups.idle.Front().Value.(*group)
 		m.reportDisowned(old)
-		old.owner.owns--
+		old.owner.groups.Delete(old)
 		m.groups.forget(old)
 		bytes -= old.size()
 	}
@@ -130,18 +130,22 @@ func (m *Machine) groupConsumer(v *view, c *Consumer, e *Entry, s *stuck, i int)
 	return nil
 }
 
-// leastLoaded returns the member of v that owns the fewest groups, among those that can receive and
+// maxCompared limits the consumers among which a new group chooses its owner. The turn moves on, so all get their share.
+const maxCompared = 64
+
+// leastLoaded returns the member of v that owns the fewest groups, among the next ones that can receive and
 // have the priority of c. c is the member whose turn it is.
 func (m *Machine) leastLoaded(v *view, c *Consumer) *Consumer {
 	if m.cs.exclusive > 0 {
 		return c
 	}
-	best := c
-	n := len(v.members)
-	for i := range n {
-		o := v.members[(v.turn+i)%n]
-		if o.owns < best.owns && o.Priority == c.Priority && o.canReceive() {
+	best, compared := c, 0
+	for o := range v.inTurn {
+		if o.groups.Len() < best.groups.Len() && o.Priority == c.Priority && o.canReceive() {
 			best = o
+		}
+		if compared++; compared == maxCompared {
+			break
 		}
 	}
 	return best
@@ -152,7 +156,7 @@ func isAhead(e *Entry, list []*Entry) bool { return len(list) == 0 || e.Place.Le
 
 func (m *Machine) own(g *group, c *Consumer, first *Entry) {
 	g.owner, g.first = c, first
-	c.owns++
+	c.groups.Add(g)
 }
 
 // disown takes the group from its owner. Parked entries wait for the next owner.
@@ -170,7 +174,7 @@ func (m *Machine) release(g *group) {
 
 func (g *group) clearOwner() {
 	g.owner.parked.drop(g)
-	g.owner.owns--
+	g.owner.groups.Delete(g)
 	g.owner, g.first = nil, nil
 	g.others = append(g.others, g.parked...)
 	slices.SortFunc(g.others, compareEntries)
@@ -187,26 +191,17 @@ func parkIn(list []*Entry, e *Entry) []*Entry {
 
 // disownAll takes all groups from c.
 func (m *Machine) disownAll(c *Consumer) {
-	if c.owns == 0 {
-		return
-	}
-	owned := make([]*group, 0, c.owns)
-	for _, g := range m.groups.byName {
-		if g.owner == c {
-			owned = append(owned, g)
-		}
-	}
-	slices.SortFunc(owned, byName)
-	for _, g := range owned {
+	for _, g := range c.groups.Slice() {
 		m.disown(g)
 	}
 }
 
 func (m *Machine) sortedGroups() []*group {
-	return slices.SortedFunc(maps.Values(m.groups.byName), byName)
+	return slices.SortedFunc(maps.Values(m.groups.byName), (*group).Compare)
 }
 
-func byName(a, b *group) int { return strings.Compare(a.name, b.name) }
+// Compare orders groups by name.
+func (g *group) Compare(o *group) int { return strings.Compare(g.name, o.name) }
 
 // settleGroup updates a group after one of its deliveries or redelivery delays has ended. It does
 // nothing while the group has another delivery or delay outstanding. Otherwise the entries that
@@ -313,6 +308,7 @@ func (g *group) prune() {
 	case g.owner == nil:
 	case len(g.parked) > 0 && g.delayed == 0 && isAhead(g.parked[0], g.others):
 		g.owner.parked.put(g)
+		g.owner.noteParked()
 	default:
 		g.owner.parked.drop(g)
 	}
@@ -385,9 +381,9 @@ func (m *Machine) catchUp(v *view, searched Place, now int64) bool {
 	var to *Consumer
 	var best *group
 	exclusive := m.cs.owner()
-	for _, c := range v.members {
+	for c := range v.withParked {
 		excluded := exclusive != nil && c != exclusive
-		if len(c.parked) == 0 || !c.canReceive() || excluded {
+		if !c.canReceive() || excluded {
 			continue
 		}
 		if g := c.parked.first(); g != nil && (best == nil || g.parked[0].Place.Less(best.parked[0].Place)) {
@@ -424,7 +420,7 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 // parkedBeyondReach reports whether a member of v can receive and has a parked entry beyond the
 // range that v has loaded.
 func (m *Machine) parkedBeyondReach(v *view) bool {
-	for _, c := range v.members {
+	for c := range v.withParked {
 		if g := c.parked.first(); g != nil && c.canReceive() && !m.reaches(v, g.parked[0].Place) {
 			return true
 		}

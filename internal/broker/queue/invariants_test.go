@@ -80,6 +80,22 @@ func checkCursors(t testing.TB, m *Machine, e *Entry) {
 	}
 }
 
+// checkMember checks the lists that spare a search through the window or the members.
+func checkMember(t testing.TB, m *Machine, c *Consumer) {
+	var delivered []placed
+	for _, e := range m.window.live() {
+		if e.state == Delivered && e.consumer == c {
+			delivered = append(delivered, placed{e})
+		}
+	}
+	if !slices.Equal(delivered, c.delivered.Slice()) {
+		t.Fatalf("%v holds %d entries, and lists %d", c.Value, len(delivered), c.delivered.Len())
+	}
+	if _, behind := c.view.behind.Find(c.rank()); c.enlisted && len(c.parked) > 0 && !behind {
+		t.Fatalf("%v has credit and parked entries, but its view would not find them", c.Value)
+	}
+}
+
 func checkViews(t testing.TB, m *Machine) {
 	members := 0
 	for _, v := range m.views {
@@ -92,9 +108,10 @@ func checkViews(t testing.TB, m *Machine) {
 			case c.Credit > 0:
 				free++
 			}
+			checkMember(t, m, c)
 		}
-		if free != v.free || pooled != v.pooled {
-			t.Fatalf("%q has %d free and %d pooled, not %d and %d", v.selector, free, pooled, v.free, v.pooled)
+		if free+pooled != v.receivers.Len() || pooled != v.pooled {
+			t.Fatalf("%q has %d free and %d pooled, not %d and %d", v.selector, free, pooled, v.receivers.Len()-v.pooled, v.pooled)
 		}
 		if v.gen == m.window.gen && v.cursor != endOfQueue {
 			if i, _ := m.window.find(v.cursor); max(i, m.window.head) != max(v.index, m.window.head) {
@@ -141,8 +158,8 @@ func checkGroups(t testing.TB, m *Machine) {
 		}
 	}
 	for _, c := range m.cs.all {
-		if c.owns != owned[c] {
-			t.Fatalf("%v owns %d groups, not %d", c.Value, owned[c], c.owns)
+		if c.groups.Len() != owned[c] {
+			t.Fatalf("%v owns %d groups, not %d", c.Value, owned[c], c.groups.Len())
 		}
 	}
 }

@@ -226,6 +226,9 @@ func (m *Machine) insertAt(i int, e *Entry) {
 	m.countReady(e, 1)
 	m.count(e)
 	m.window.insert(i, e)
+	if e.view != nil {
+		e.view.entries.Add(placed{e})
+	}
 	if e.deferred {
 		m.continueDelay(e)
 		return
@@ -268,7 +271,8 @@ func (m *Machine) add(e *Entry, n int) {
 	}
 }
 
-// set changes the state of e and updates the totals.
+// set changes the state of e and updates the totals. An entry has its consumer before it becomes Delivered, and until
+// it has left that state.
 func (m *Machine) set(e *Entry, s State) {
 	switch e.state {
 	case Ready:
@@ -280,13 +284,18 @@ func (m *Machine) set(e *Entry, s State) {
 		m.delayed--
 		m.delays.drop(e)
 		m.resume()
+	case Delivered:
+		e.consumer.delivered.Delete(placed{e})
 	}
-	e.state = s
+	if e.state = s; s == Delivered {
+		e.consumer.delivered.Add(placed{e})
+	}
 	switch s {
 	case Ready:
 		m.countReady(e, 1)
 		m.count(e)
 		if i, ok := m.window.find(e.Place); ok {
+			m.window.noteReady(i)
 			m.notifyViews(e, i)
 		}
 	case Parked:
@@ -294,6 +303,9 @@ func (m *Machine) set(e *Entry, s State) {
 	case Gone:
 		m.uncount(e)
 		m.window.gone++
+		if e.view != nil {
+			e.view.entries.Delete(placed{e})
+		}
 		e.when = int64(m.reads.started)
 		if e.offloaded {
 			m.erase(e)

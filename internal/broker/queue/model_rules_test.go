@@ -204,7 +204,7 @@ func (w *model) dump() string {
 		fmt.Fprintf(&b, "%v: %+v\n", Source(s), o)
 	}
 	for _, v := range w.m.views {
-		fmt.Fprintf(&b, "view %q from %v, active %v, %d free, seen %+v\n", v.selector, v.cursor, v.active, v.free, v.seen)
+		fmt.Fprintf(&b, "view %q from %v, active %v, %d free, seen %+v\n", v.selector, v.cursor, v.active, v.receivers.Len(), v.seen)
 	}
 	for _, g := range w.m.sortedGroups() {
 		fmt.Fprintf(&b, "group %s owner %v, %d out, %d delayed, %d parked, %d for others\n", g.name, g.owner != nil, g.out, g.delayed, len(g.parked), len(g.others))

@@ -24,13 +24,14 @@ func (m *Machine) Rerank(c *Consumer, exclusive bool, priority int) {
 	if c.Exclusive {
 		cs.exclusives, _ = removeSorted(cs.exclusives, c, byPrecedence)
 	}
+	c.view.delist(c)
 	c.Exclusive, c.Priority = exclusive, priority
+	c.view.enlist(c)
 	if exclusive {
 		i, _ := slices.BinarySearchFunc(cs.exclusives, c, byPrecedence)
 		cs.exclusives = slices.Insert(cs.exclusives, i, c)
 	}
 	cs.exclusive = len(cs.exclusives)
-	c.view.mixed = slices.ContainsFunc(c.view.members, func(o *Consumer) bool { return o.Priority != priority })
 	m.regroup()
 	m.activateAll()
 }

@@ -32,6 +32,7 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	}
 	if e.state == Delivered {
 		m.returnCredit(e)
+		m.set(e, Held)
 	}
 	e.consumer = nil
 	if e.purged {

@@ -3,6 +3,8 @@ package queue
 import (
 	"math"
 	"slices"
+
+	"github.com/quorate/quorate/internal/base/ordered"
 )
 
 // endOfQueue is a place after every message.
@@ -35,14 +37,17 @@ type view struct {
 	stopped  bool      // the view has reached a stored message that could not be read; see ResumeScans
 	blocked  bool      // the view has reached an unreadable entry in the window, so further reads cannot help it
 
+	entries ordered.List[placed] // the islands that belong to the view, except those that are Gone
+
 	awaitsMarks bool     // the next message has no mark in the log yet
 	progress    []uint64 // for each lane, the Seq of the last message that needed a mark, or 0
 
-	members []*Consumer // in order of arrival
-	turn    int         // index at which the round-robin search starts
-	free    int         // number of members that have credit of their own
-	pooled  int         // number of members with a pool
-	mixed   bool        // the members have different priorities
+	members   []*Consumer        // in order of arrival
+	receivers ordered.List[rank] // the members that have credit of their own, or a pool
+	behind    ordered.List[rank] // the receivers that may have parked entries
+	joined    uint64             // the last Consumer.membership
+	turn      uint64             // the membership at which the round-robin search starts
+	pooled    int                // number of members with a pool
 }
 
 // viewOf assigns c to the view for its selector, creating the view if necessary, and returns the
@@ -94,15 +99,12 @@ func (m *Machine) dropView(v *view) {
 	if len(m.views) == 0 { // the unused capacity of a list may refer to v, and thus to a closed connection
 		m.views, m.active, m.selective = nil, nil, nil
 	}
-	w := &m.window
-	for i := len(w.list) - 1; i >= w.head; i-- {
-		e := w.list[i]
-		if e.view != v {
-			continue
-		}
+	for _, island := range slices.Backward(v.entries.Slice()) {
+		e := island.Entry
 		rereadable := e.state == Ready && !e.Volatile && !e.Redelivered
 		if rereadable && !m.source[Stored].covers(e.Place) && !m.wanted(e) {
 			m.sweeps[Stored].track(e)
+			i, _ := m.window.find(e.Place)
 			m.forget(i)
 			continue
 		}
@@ -133,124 +135,8 @@ func (m *Machine) adopt(e *Entry) {
 		m.islandBytes -= e.Size
 		m.bytes += e.Size
 	}
+	e.view.entries.Delete(placed{e})
 	e.view = nil
-}
-
-func (v *view) add(c *Consumer) {
-	if len(v.members) > 0 && v.members[0].Priority != c.Priority {
-		v.mixed = true
-	}
-	if n := len(v.members); n > 0 {
-		c.membership = v.members[n-1].membership + 1
-	}
-	v.members = append(v.members, c)
-	switch {
-	case c.Pool != nil:
-		v.pooled++
-	case c.Credit > 0:
-		v.free++
-	}
-}
-
-func (v *view) remove(c *Consumer) {
-	var i int
-	v.members, i = removeSorted(v.members, c, byMembership)
-	if v.turn > i {
-		v.turn--
-	}
-	switch {
-	case c.Pool != nil:
-		v.pooled--
-	case c.Credit > 0:
-		v.free--
-	}
-}
-
-// countCredit records that a member has gained its first credit or used its last.
-func (v *view) countCredit(has bool) {
-	if has {
-		v.free++
-	} else {
-		v.free--
-	}
-}
-
-// canReceive reports whether any member has credit. It ignores the byte budgets of members without
-// a pool.
-func (v *view) canReceive() bool {
-	if v.free > 0 {
-		return true
-	}
-	if v.pooled > 0 {
-		for _, c := range v.members {
-			if c.canReceive() {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// credit returns the total credit of the members, capped at maxPage.
-func (v *view) credit() int {
-	n := 0
-	for _, c := range v.members {
-		if c.Pool != nil {
-			n += max(c.Pool.Free()+int(c.lent.Load()), 0)
-		} else {
-			n += max(c.Credit, 0)
-		}
-		if n >= maxPage {
-			return maxPage
-		}
-	}
-	return n
-}
-
-// pick returns the member to serve next, or nil if no member can receive. Among the members with
-// the highest priority it chooses round-robin, or the first one if strict is set. pick does not
-// advance the turn.
-func (v *view) pick(strict bool) *Consumer {
-	if v.free == 0 && v.pooled == 0 {
-		return nil
-	}
-	if strict {
-		v.turn = 0
-	}
-	var best *Consumer
-	at := v.turn
-	for range v.members {
-		if at >= len(v.members) {
-			at = 0
-		}
-		c := v.members[at]
-		at++
-		if !c.canReceive() {
-			continue
-		}
-		if !v.mixed {
-			v.turn = at - 1
-			return c
-		}
-		if best == nil || c.Priority > best.Priority {
-			best = c
-		}
-	}
-	return best
-}
-
-// next advances the turn to the member after c.
-func (v *view) next(c *Consumer) {
-	n := len(v.members)
-	if v.turn >= n {
-		v.turn = 0
-	}
-	if v.members[v.turn] != c {
-		v.turn, _ = slices.BinarySearchFunc(v.members, c, byMembership)
-	}
-	if v.turn++; v.turn == n {
-		v.turn = 0
-	}
 }
 
 // activate makes the next Dispatch examine v.

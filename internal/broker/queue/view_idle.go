@@ -22,6 +22,12 @@ func (m *Machine) allInWindow() bool {
 	return loaded && m.parked == 0 && !m.stalled
 }
 
+// exhausted reports whether Dry holds for every member of v.
+func (m *Machine) exhausted(v *view) bool {
+	searched := v.cursor == endOfQueue && !v.active && !v.awaitsMarks
+	return searched && m.allInWindow()
+}
+
 // countIdleViews extends idleViews at the end of a Dispatch.
 func (m *Machine) countIdleViews() {
 	if m.cs.pooled == 0 || !m.allInWindow() {

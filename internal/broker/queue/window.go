@@ -11,6 +11,40 @@ type window struct {
 	gone int    // entries in the window that are Gone
 	kept int    // number of Gone entries that the last rebuild had to keep
 	gen  uint64 // incremented when the indexes of entries change
+
+	unready    []bool // for each run of entries: true if it is known to have no Ready entry; see nextReady
+	unreadyGen uint64 // the gen to which unready refers
+}
+
+// run is the number of entries that nextReady can pass in one step.
+const run = 64
+
+// nextReady returns the index of the first Ready entry at or after i, or len(w.list). It remembers the runs without
+// such an entry. Otherwise each returned message would cause a search through all later unacknowledged ones.
+func (w *window) nextReady(i int) int {
+	for from := i; i < len(w.list) && w.list[i].state != Ready; {
+		if i++; i%run != 0 {
+			continue
+		}
+		if w.unreadyGen != w.gen {
+			w.unready, w.unreadyGen = w.unready[:0], w.gen
+		}
+		if i-from >= run {
+			w.unready = append(w.unready, make([]bool, max(i/run-len(w.unready), 0))...)
+			w.unready[i/run-1] = true
+		}
+		for i/run < len(w.unready) && w.unready[i/run] {
+			i += run
+		}
+	}
+	return i
+}
+
+// noteReady records that the entry at index i has become Ready.
+func (w *window) noteReady(i int) {
+	if i/run < len(w.unready) {
+		w.unready[i/run] = false
+	}
 }
 
 // find returns the index of the first entry at or after p, and whether that entry is at p.

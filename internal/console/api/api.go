@@ -234,20 +234,33 @@ type List[T any] struct {
 // listOf filters all by the search text and returns the requested page. show converts an item, and
 // fields returns the item's searchable texts. The search matches one of them, or all joined with spaces.
 func listOf[T, U any](all []T, s model.Search, show func(*T) U, fields func(*T) []string) List[U] {
-	found := make([]*T, 0, len(all))
-	wanted := strings.ToLower(s.Text)
-	matches := func(text string) bool { return model.Matches(wanted, strings.ToLower(text)) }
-	selects := func(texts []string) bool {
-		return slices.ContainsFunc(texts, matches) || matches(strings.Join(texts, " "))
+	if matches := s.Listing().Matches; matches != nil {
+		all = slices.DeleteFunc(slices.Clone(all), func(item T) bool { return !matches(fields(&item)...) })
 	}
-	for i := range all {
-		if wanted == "" || selects(fields(&all[i])) {
-			found = append(found, &all[i])
-		}
-	}
-	l := List[U]{Total: len(found), Items: []U{}}
-	for _, e := range model.Part(found, s) {
-		l.Items = append(l.Items, show(e))
+	return pageOf(model.Part(all, s), len(all), show)
+}
+
+// pageOf returns one page of a list that has total items.
+func pageOf[T, U any](page []T, total int, show func(*T) U) List[U] {
+	l := List[U]{Total: total, Items: make([]U, len(page))}
+	for i := range page {
+		l.Items[i] = show(&page[i])
 	}
 	return l
+}
+
+// paged returns the handler of a list that the broker divides into pages.
+func paged[T, U any](read func(*master.Scope, master.Listing) ([]T, int), show func(*T) U) func(*call) (any, error) {
+	return func(c *call) (any, error) {
+		s, err := c.search()
+		if err != nil {
+			return nil, err
+		}
+		b, err := c.broker()
+		if err != nil {
+			return nil, err
+		}
+		page, total := read(b, s.Listing())
+		return pageOf(page, total, show), nil
+	}
 }

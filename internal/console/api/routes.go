@@ -73,14 +73,14 @@ func init() { // an init function avoids an initialization cycle
 		{"GET", "/topics/{name}/consumers", "list the connected subscribers of a topic", model.Monitor, nil, nil, []Consumer{}, consumersOf},
 		{"POST", "/topics/{name}/messages", "send a message to a topic", model.Operator, nil, NewMessage{}, Sent{}, send},
 
-		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, listParameters, nil, List[Subscription]{}, subscriptions},
+		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, listParameters, nil, List[Subscription]{}, paged((*master.Scope).DurablePage, subscriptionOf)},
 		{"POST", "/subscriptions", "create a durable subscription", model.Admin, nil, NewSubscription{}, nil, subscribe},
 		{"DELETE", "/subscriptions", "delete a durable subscription and its pending messages", model.Admin, subscriptionParameters, nil, nil,
 			func(c *call) (any, error) {
 				return nil, c.s.Unsubscribe(c.Context(), c.FormValue("client"), c.FormValue("name"))
 			}},
-		{"GET", "/consumers", "list all consumers", model.Monitor, listParameters, nil, List[Consumer]{}, consumers},
-		{"GET", "/connections", "list connections", model.Monitor, listParameters, nil, List[Connection]{}, connections},
+		{"GET", "/consumers", "list all consumers", model.Monitor, listParameters, nil, List[Consumer]{}, paged((*master.Scope).ConsumerPage, consumerOf)},
+		{"GET", "/connections", "list connections", model.Monitor, listParameters, nil, List[Connection]{}, paged((*master.Scope).ConnectionPage, connectionOf)},
 		{"DELETE", "/connections/{id}", "close a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
 
 		{"GET", "/scheduled", "list scheduled messages", model.Monitor, []parameter{{"due", "integer", "The field `due` of the last item of the previous page, in milliseconds since 1970."}, {"id", "integer", "The field `id` of the last item of the previous page."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}, nil, []console.Job{}, scheduled},
@@ -147,10 +147,7 @@ func (c *call) list(k message.Kind) (any, error) {
 		return nil, err
 	}
 	all, total, err := c.s.Destinations(s, k)
-	l := List[Destination]{Total: total, Items: make([]Destination, len(all))}
-	for i := range all {
-		l.Items[i] = destinationOf(&all[i])
-	}
+	l := pageOf(all, total, destinationOf)
 	if c.FormValue("oldest") == "true" {
 		c.addOldest(all, l.Items)
 	}
@@ -365,26 +362,6 @@ func reschedule(c *call) (any, error) {
 	return nil, c.s.Reschedule(c.Context(), c.PathValue("id"), t.At)
 }
 
-func subscriptions(c *call) (any, error) {
-	s, err := c.search()
-	if err != nil {
-		return nil, err
-	}
-	b, err := c.broker()
-	if err != nil {
-		return nil, err
-	}
-	var all []master.DestinationStats
-	for _, d := range b.Destinations() {
-		if d.Durable != nil {
-			all = append(all, d)
-		}
-	}
-	return listOf(all, s, subscriptionOf, func(d *master.DestinationStats) []string {
-		return []string{d.Durable.Client, d.Durable.Name, d.Durable.Topic}
-	}), nil
-}
-
 func bin(c *call) (any, error) {
 	s, err := c.search()
 	if err != nil {
@@ -408,30 +385,4 @@ func subscribe(c *call) (any, error) {
 		return nil, err
 	}
 	return nil, c.s.Subscribe(c.Context(), store.Subscription{Client: n.Client, Name: n.Name, Topic: n.Topic, Selector: n.Selector})
-}
-
-func consumers(c *call) (any, error) {
-	s, err := c.search()
-	if err != nil {
-		return nil, err
-	}
-	b, err := c.broker()
-	if err != nil {
-		return nil, err
-	}
-	return listOf(b.Consumers(), s, consumerOf, func(o *master.ConsumerStats) []string { return []string{o.Conn, o.Spec.Destination.String()} }), nil
-}
-
-func connections(c *call) (any, error) {
-	s, err := c.search()
-	if err != nil {
-		return nil, err
-	}
-	b, err := c.broker()
-	if err != nil {
-		return nil, err
-	}
-	return listOf(b.Connections(), s, connectionOf, func(o *master.ConnStats) []string {
-		return []string{o.ID, o.ClientID, o.User, o.Remote, o.Node}
-	}), nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -120,7 +121,14 @@ func showSubscription(c *call) (any, error) {
 // subscription finds the durable subscription that the request's parameters name.
 func (c *call) subscription(b *master.Scope) (*master.DestinationStats, error) {
 	client, name := c.FormValue("client"), c.FormValue("name")
-	for _, f := range b.Find((*master.Found).Durable) {
+	if stats, exists := b.Durable(client, name); exists {
+		return &stats, nil
+	}
+	var candidates []master.Found
+	if strings.Contains(client+name, "\uFFFD") {
+		candidates = b.Find((*master.Found).Durable)
+	}
+	for _, f := range candidates {
 		// JSON output shows each invalid UTF-8 byte as U+FFFD, and users request the name as
 		// displayed, so compare that form.
 		if d := f.Counted().Durable; string([]rune(d.Client)) == client && string([]rune(d.Name)) == name {

@@ -100,25 +100,23 @@ func (s *subscriber) memory() int64 {
 
 // subscriptions returns all subscribers. The result is cached in the view.
 func (v *view) subscriptions() []*subscriber {
-	l := &v.lists
-	if l.subscribersTo == nil {
-		l.subscribers, l.subscribersTo = v.findSubscriptions(), map[message.Destination][]*subscriber{}
-		for _, s := range l.subscribers {
-			to := s.to()
-			if strings.ContainsAny(to.Name, "*>,") {
-				to = message.Destination{}
-			}
-			l.subscribersTo[to] = append(l.subscribersTo[to], s)
-		}
+	if v.lists.subscribers == nil {
+		v.lists.subscribers = v.joinSubscribers(v.destinations(), v.consumers())
 	}
-	return l.subscribers
+	return v.lists.subscribers
 }
 
-func (v *view) findSubscriptions() []*subscriber {
+// subscribersOf returns the subscribers of one destination, including wildcard subscribers.
+func (v *view) subscribersOf(d message.Destination) []*subscriber {
+	return v.joinSubscribers(v.b.SubscribersOf(d))
+}
+
+// joinSubscribers pairs consumers with their durable subscriptions, which are among the destinations.
+func (v *view) joinSubscribers(destinations []master.DestinationStats, consumers []master.ConsumerStats) []*subscriber {
 	durables := map[store.Subscription]*master.DestinationStats{}
-	var all []*subscriber
-	for i := range v.destinations() {
-		switch d := &v.destinations()[i]; {
+	all := []*subscriber{}
+	for i := range destinations {
+		switch d := &destinations[i]; {
 		case d.Durable == nil:
 		case d.Active:
 			durables[store.Subscription{Client: d.Durable.Client, Name: d.Durable.Name}] = d
@@ -126,8 +124,8 @@ func (v *view) findSubscriptions() []*subscriber {
 			all = append(all, &subscriber{durable: d})
 		}
 	}
-	for i := range v.consumers() {
-		c := &v.consumers()[i]
+	for i := range consumers {
+		c := &consumers[i]
 		s := &subscriber{ConsumerStats: c, conn: v.connection(c.Conn)}
 		if s.conn == nil {
 			continue // the connection closed between the two listings
@@ -176,15 +174,11 @@ func (v *view) subscribers(which func(*subscriber) bool) []name {
 	return out
 }
 
-// subscriptionsOf returns the MBean names of a destination's subscribers, including wildcard
-// subscribers. It uses an index, because one request may ask for the subscribers of 100,000 queues.
+// subscriptionsOf returns the MBean names of a destination's subscribers.
 func (v *view) subscriptionsOf(d *master.DestinationStats) []name {
-	v.subscriptions()
 	out := []name{}
-	for _, s := range slices.Concat(v.lists.subscribersTo[d.Destination], v.lists.subscribersTo[message.Destination{}]) {
-		if to := s.to(); to.Kind == d.Destination.Kind && wildcard.Match(to.Name, d.Destination.Name) {
-			out = append(out, v.subscriptionName(s))
-		}
+	for _, s := range v.subscribersOf(d.Destination) {
+		out = append(out, v.subscriptionName(s))
 	}
 	return out
 }

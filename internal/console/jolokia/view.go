@@ -30,10 +30,7 @@ type view struct {
 		consumers    []master.ConsumerStats
 		connections  []master.ConnStats
 		producers    []master.ProducerStats
-		byID         map[string]*master.ConnStats // connections by id
-
-		subscribers   []*subscriber
-		subscribersTo map[message.Destination][]*subscriber // wildcard and composite subscribers are under the zero destination
+		subscribers  []*subscriber
 
 		uniqueNames  map[message.Destination]string // for destinations whose encoded names collide
 		byUniqueName map[string]message.Destination
@@ -78,14 +75,11 @@ func (v *view) producers() []master.ProducerStats {
 
 // connection returns the connection with an id, or nil if it has closed.
 func (v *view) connection(id string) *master.ConnStats {
-	if v.lists.byID == nil {
-		all := v.connections()
-		v.lists.byID = make(map[string]*master.ConnStats, len(all))
-		for i := range all {
-			v.lists.byID[all[i].ID] = &all[i]
-		}
+	c, err := v.b.Connection(id)
+	if err != nil {
+		return nil
 	}
-	return v.lists.byID[id]
+	return &c
 }
 
 // kinds maps destination kinds to ActiveMQ's values of destinationType.
@@ -98,6 +92,9 @@ func (v *view) destinationName(d message.Destination) name {
 // findBean returns the named MBean, or nil.
 func (v *view) findBean(n *name) *bean {
 	if b := v.destination(n); b != nil {
+		return b
+	}
+	if b := v.subscriber(n); b != nil {
 		return b
 	}
 	for b := range v.matching(n) {
@@ -128,6 +125,26 @@ func (v *view) destination(n *name) *bean {
 		return nil // if the encoding changed the name, the caller's scan finds the destination
 	}
 	return &bean{own, classOf(d.Kind), &s}
+}
+
+// subscriber looks for the MBean of a subscriber among those of the destination in its name.
+func (v *view) subscriber(n *name) *bean {
+	if endpoint, _ := n.value("endpoint"); endpoint != "Consumer" {
+		return nil
+	}
+	ofDestination := name{domain: n.domain, keys: slices.DeleteFunc(slices.Clone(n.keys), func(p property) bool {
+		return slices.Contains([]string{"endpoint", "clientId", "consumerId"}, p.key)
+	})}
+	d := v.destination(&ofDestination)
+	if d == nil {
+		return nil
+	}
+	for _, s := range v.subscribersOf(d.subject.(stats).Destination) {
+		if own := v.subscriptionName(s); n.matches(&own) {
+			return &bean{own, &subscriptionClass, s}
+		}
+	}
+	return nil
 }
 
 // A source yields the MBeans of one kind. All of them have the source's keys, so a pattern that

@@ -3,7 +3,6 @@ package model
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/internal/broker/master"
@@ -60,5 +59,6 @@ func originExists(b *master.Scope, d *master.Discard) bool {
 		_, exists := b.Destination(d.Destination)
 		return exists
 	}
-	return slices.ContainsFunc(b.Destinations(), func(s master.DestinationStats) bool { return s.Durable != nil && *s.Durable == *d.Durable })
+	s, exists := b.Durable(d.Durable.Client, d.Durable.Name)
+	return exists && *s.Durable == *d.Durable
 }

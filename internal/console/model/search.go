@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -43,9 +44,9 @@ var columns = map[string]func(*master.DestinationStats) uint64{
 // Columns returns the names of the columns by which destinations can be sorted.
 func Columns() []string { return slices.Sorted(maps.Keys(columns)) }
 
-// Destinations returns one page of the destinations of the given kinds, and the total number of
+// Destinations returns one page of the queues or topics, and the total number of
 // matches. Destinations with equal sort values are ordered by name.
-func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []master.DestinationStats, total int, err error) {
+func (m *Model) Destinations(s Search, kind message.Kind) (part []master.DestinationStats, total int, err error) {
 	order, descending := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
 	column, known := columns[order]
 	if !known {
@@ -55,20 +56,34 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []master.Des
 	if err != nil {
 		return nil, 0, m.Elsewhere(err)
 	}
-	text := strings.ToLower(s.Text)
-	found := b.Find(func(f *master.Found) bool {
-		return !f.Durable() && slices.Contains(kinds, f.Destination().Kind) && (text == "" || Matches(text, strings.ToLower(f.Destination().Name)))
-	})
+	l := s.Listing()
+	if column != nil || descending {
+		l.Offset, l.Limit = 0, math.MaxInt
+	}
+	found, total := b.DestinationPage(kind, l)
 	switch {
 	case column != nil:
-		found = sorted(found, column, descending)
+		found = Part(sorted(found, column, descending), s)
 	case descending:
 		slices.Reverse(found)
+		found = Part(found, s)
 	}
-	for _, f := range Part(found, s) {
+	for _, f := range found {
 		part = append(part, f.Stats())
 	}
-	return part, len(found), nil
+	return part, total, nil
+}
+
+// Listing returns the page and the filter of s. The text may match one name of an item, or all its names joined by spaces.
+func (s Search) Listing() master.Listing {
+	l := master.Listing{Offset: max(s.Offset, 0), Limit: min(cmp.Or(max(s.Limit, 0), StandardPage), LongestPage)}
+	if wanted := strings.ToLower(s.Text); wanted != "" {
+		matches := func(text string) bool { return Matches(wanted, strings.ToLower(text)) }
+		l.Matches = func(texts ...string) bool {
+			return slices.ContainsFunc(texts, matches) || len(texts) > 1 && matches(strings.Join(texts, " "))
+		}
+	}
+	return l
 }
 
 // Written maps the displayed name of a destination back to the name that its client sent. The two
@@ -112,12 +127,9 @@ func sorted(found []master.Found, column func(*master.DestinationStats) uint64, 
 
 // Part returns the page of all that s selects.
 func Part[T any](all []T, s Search) []T {
-	limit := s.Limit
-	if limit <= 0 {
-		limit = StandardPage
-	}
-	from := min(max(s.Offset, 0), len(all))
-	return all[from:min(from+min(limit, LongestPage), len(all))]
+	l := s.Listing()
+	from := min(l.Offset, len(all))
+	return all[from:min(from+l.Limit, len(all))]
 }
 
 // Matches reports whether name contains text. If text has a *, it is a pattern for the whole name,
