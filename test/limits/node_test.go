@@ -92,6 +92,25 @@ func (n *node) kill() {
 	n.disconnect()
 }
 
+// stopAndStart is restart with a clean stop, which writes the recent changes to the index.
+func (n *node) stopAndStart() {
+	n.disconnect()
+	check(n.t, n.cmd.Process.Signal(unix.SIGTERM))
+	check(n.t, n.cmd.Wait())
+	n.run()
+	n.awaitService()
+}
+
+// command runs a command of the program against the node, and returns its output.
+func (n *node) command(args ...string) string {
+	data := filepath.Join(filepath.Dir(n.log), "data")
+	out, err := exec.CommandContext(n.t.Context(), n.cmd.Path, append(args, "--data", data)...).CombinedOutput()
+	if err != nil {
+		n.t.Fatalf("%v: %.300s", err, out)
+	}
+	return string(out)
+}
+
 // restart kills the node, and starts it again with its data.
 func (n *node) restart() {
 	n.kill()
@@ -120,7 +139,7 @@ func check(t *testing.T, err error) {
 func (n *node) until(label string, done func() bool) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
 	defer cancel()
-	for tick := time.Tick(200 * time.Millisecond); !done(); {
+	for tick := time.Tick(50 * time.Millisecond); !done(); {
 		select {
 		case <-tick:
 		case <-ctx.Done():
@@ -147,7 +166,7 @@ func (n *node) disconnect() {
 	n.conns = nil
 }
 
-// request sends a GET, or a POST if there is a body. A status other than 200 is an error.
+// request sends a GET, or a POST if there is a body. A status from 300 on is an error.
 func (n *node) request(path, body string) (string, error) {
 	method := http.MethodGet
 	if body != "" {
@@ -163,10 +182,17 @@ func (n *node) request(path, body string) (string, error) {
 	}
 	defer res.Body.Close()
 	text, err := io.ReadAll(res.Body)
-	if err == nil && res.StatusCode != http.StatusOK {
+	if err == nil && res.StatusCode >= http.StatusMultipleChoices {
 		err = fmt.Errorf("status %d: %.300s", res.StatusCode, text)
 	}
 	return string(text), err
+}
+
+// answer is request for one that must succeed.
+func (n *node) answer(path, body string) string {
+	text, err := n.request(path, body)
+	check(n.t, err)
+	return text
 }
 
 // processorTime returns the time that all threads of the node have run.
@@ -181,11 +207,11 @@ func (n *node) awaitIdle() time.Duration {
 	last, quiet := n.processorTime(), 0
 	n.until("the node is idle", func() bool {
 		now := n.processorTime()
-		if quiet++; now-last > 20*time.Millisecond {
+		if quiet++; now-last > 3*time.Millisecond {
 			quiet = 0
 		}
 		last = now
-		return quiet > 2
+		return quiet > 3
 	})
 	return last
 }

@@ -296,7 +296,7 @@ func (t *amqpAdapter) transfer(b *codec.Transfer, payload []byte) ([]byte, error
 	s.deliveryCount++
 	s.unacked = append(s.unacked, s.current)
 	if s.mode == "auto" {
-		if err := t.settle(s, len(s.unacked), &codec.Disposition{Settled: true, State: &codec.Accepted{}}); err != nil {
+		if err := t.settle(s, 0, len(s.unacked), &codec.Disposition{Settled: true, State: &codec.Accepted{}}); err != nil {
 			return nil, err
 		}
 	}
@@ -328,16 +328,16 @@ func bodyOf(m *codec.Message) []byte {
 	return []byte{}
 }
 
-// settle sends the disposition d for a subscriber's first n unacknowledged deliveries and renews
+// settle sends the disposition d for a range of a subscriber's unacknowledged deliveries and renews
 // the link's credit. The caller must hold t.mu.
-func (t *amqpAdapter) settle(s *subscriber, n int, d *codec.Disposition) error {
+func (t *amqpAdapter) settle(s *subscriber, from, to int, d *codec.Disposition) error {
 	var b []byte
-	for _, id := range s.unacked[:n] {
+	for _, id := range s.unacked[from:to] {
 		one := *d
 		one.Role, one.First = codec.RoleReceiver, id
 		b = codec.AppendFrame(b, 0, &one, nil)
 	}
-	s.unacked = slices.Delete(s.unacked, 0, n)
+	s.unacked = slices.Delete(s.unacked, from, to)
 	_, err := t.Conn.Write(codec.AppendFrame(b, 0, t.credit(s), nil))
 	return err
 }
@@ -543,16 +543,13 @@ func (t *amqpAdapter) acknowledge(f *Frame) error {
 	}
 	d := &codec.Disposition{State: state, Settled: !open}
 	for _, s := range t.subs {
-		i := slices.Index(s.unacked, id)
+		i, held := slices.BinarySearch(s.unacked, id)
 		switch {
-		case i < 0:
+		case !held:
 		case s.mode == "client":
-			return t.settle(s, i+1, d)
+			return t.settle(s, 0, i+1, d)
 		default:
-			s.unacked[0], s.unacked[i] = s.unacked[i], s.unacked[0]
-			err := t.settle(s, 1, d)
-			slices.Sort(s.unacked)
-			return err
+			return t.settle(s, i, i+1, d)
 		}
 	}
 	d.Role, d.First = codec.RoleReceiver, id // a second acknowledgement, after the first was rolled back

@@ -30,7 +30,7 @@ func DialOpenWire(addr string, timeout time.Duration, headers ...string) (*Conn,
 		return nil, err
 	}
 	t := &openWireAdapter{Conn: nc, r: codec.NewReader(nc), e: codec.NewEncoder(), id: "ID:test-" + rand.Text(),
-		receipts: map[int32]string{}, txs: map[string]int64{}, consumers: map[string]*consumer{}, acks: map[string]*ack{}, closed: make(chan struct{})}
+		receipts: map[int32]string{}, txs: map[string]int64{}, consumers: map[string]*consumer{}, byID: map[codec.ConsumerID]*consumer{}, acks: map[string]*ack{}, closed: make(chan struct{})}
 	if err := errors.Join(nc.SetDeadline(time.Now().Add(timeout)), t.login(pairs(headers)), nc.SetDeadline(time.Time{})); err != nil {
 		nc.Close()
 		return nil, err
@@ -58,12 +58,14 @@ type openWireAdapter struct {
 	receipts  map[int32]string // receipt ids of the commands that await a response, by command id
 	txs       map[string]int64
 	consumers map[string]*consumer
+	byID      map[codec.ConsumerID]*consumer
 	acks      map[string]*ack // the most recent deliveries, by ack header
 	delivered int
 }
 
 // A consumer is a subscription. mode is the ack header of its SUBSCRIBE frame.
 type consumer struct {
+	name    string // the id header of SUBSCRIBE
 	id      *codec.ConsumerID
 	mode    string
 	browser bool
@@ -346,7 +348,8 @@ func (t *openWireAdapter) subscribe(h map[string]string) (*codec.ConsumerInfo, e
 		return nil, fmt.Errorf("SUBSCRIBE requires a valid activemq.prefetchSize header: %w", err)
 	}
 	c := &consumer{id: &codec.ConsumerID{ConnectionID: t.id, SessionID: 1, Value: int64(len(t.consumers) + 1)}, mode: h["ack"], browser: h["browser"] == "true"}
-	t.consumers[h["id"]] = c
+	c.name = h["id"]
+	t.consumers[c.name], t.byID[*c.id] = c, c
 	info := &codec.ConsumerInfo{Head: t.head(h["receipt"]), ConsumerID: c.id, Destination: to, PrefetchSize: int32(prefetch),
 		Browser: c.browser, Exclusive: h["activemq.exclusive"] == "true", SubscriptionName: h["activemq.subscriptionName"]}
 	if h["selector"] != "" {
@@ -420,17 +423,12 @@ func (t *openWireAdapter) deliver(d *codec.MessageDispatch) ([]byte, error) {
 	m := d.Message
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	subscription, from := "", (*consumer)(nil)
-	for name, c := range t.consumers {
-		if *c.id == *d.ConsumerID {
-			subscription, from = name, c
-		}
-	}
+	from := t.byID[*d.ConsumerID]
 	if from == nil {
 		return nil, fmt.Errorf("received a message for unknown consumer %v", d.ConsumerID)
 	}
 	if m == nil && from.browser {
-		return Append(nil, "MESSAGE", nil, "subscription", subscription, "browser", "end"), nil
+		return Append(nil, "MESSAGE", nil, "subscription", from.name, "browser", "end"), nil
 	} else if m == nil {
 		return nil, errors.New("a dispatch without a message")
 	}
@@ -438,7 +436,7 @@ func (t *openWireAdapter) deliver(d *codec.MessageDispatch) ([]byte, error) {
 	id := strconv.Itoa(t.delivered)
 	t.acks[id] = &ack{consumer: from, to: d.Destination, message: m.MessageID}
 	delete(t.acks, strconv.Itoa(t.delivered-maxAcks))
-	headers := []string{"subscription", subscription, "ack", id, "message-id", m.MessageID.String(), "destination", "/queue/" + d.Destination.Name}
+	headers := []string{"subscription", from.name, "ack", id, "message-id", m.MessageID.String(), "destination", "/queue/" + d.Destination.Name}
 	if d.RedeliveryCounter > 0 {
 		headers = append(headers, "redelivered", "true")
 	}

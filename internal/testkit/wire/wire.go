@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,7 +73,7 @@ func dial(addr string, timeout time.Duration, buffer int, idle time.Duration, he
 		nc.Close()
 		return nil, err
 	}
-	err = c.Write("CONNECT", nil, append([]string{"accept-version", "1.2", "host", "test"}, headers...)...)
+	err = c.Write("CONNECT", nil, slices.Concat(headers, []string{"accept-version", "1.2", "host", "test"})...) // the first of two values applies
 	if err == nil {
 		var f *Frame
 		if f, err = c.Read(); err == nil && f.Command != "CONNECTED" {
