@@ -122,9 +122,6 @@ func (c *stompClient) take(count, size int) error {
 }
 
 func (n *node) reportPeak(step string) {
-	if n.t.Failed() {
-		n.t.FailNow()
-	}
 	peak := n.peakMemory()
 	if n.t.Logf("| %s | %d MiB |", step, peak>>20); peak > memoryCap {
 		n.t.Errorf("want at most %d MiB", memoryCap>>20)
