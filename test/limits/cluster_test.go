@@ -34,7 +34,7 @@ func startCluster(t *testing.T, memory int) *cluster {
 	t.Cleanup(cancel)
 	f := &cluster{proc.New(t, proc.Setup{Nodes: 3, MQTT: true, LongTimeouts: true}), t, ctx, memory}
 	for _, n := range f.Nodes {
-		n.Env = append(n.Env, fmt.Sprintf("QUORATE_MEMORY=%dmb", memory>>20))
+		n.Env = append(n.Env, fmt.Sprintf("QUORATE_MEMORY=%dmb", memory>>20), "QUORATE_CONSOLE=off")
 	}
 	f.Start(f.Nodes...)
 	return f

@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,15 +27,18 @@ const (
 	connecting = 1000
 	// maxPause is the longest time that another queue may go without a delivery, including the failover.
 	maxPause = time.Second
+	// onlineBytes and offlineBytes are the broker.memory that the manual recommends for each device.
+	onlineBytes, offlineBytes = 64 << 10, 16 << 10
 )
 
 // TestDevicesReconnect kills the master of three nodes, and lets all MQTT devices return to the next one. Each device has a
 // persistent session, a will, a wildcard subscription and two retained messages. Another queue must keep delivering.
 func TestDevicesReconnect(t *testing.T) {
-	f := &fleet{cluster: startCluster(t, max(*devices/20_000, 1)*320<<20), conns: make([]net.Conn, *devices)}
 	var files syscall.Rlimit
 	check(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
-	f.online = int(min(uint64(len(f.conns)), files.Cur/10*9-connecting))
+	online := int(min(uint64(*devices), max(files.Cur/10*9, connecting)-connecting))
+	memory := max(online*onlineBytes+(*devices-online)*offlineBytes, 320<<20)
+	f := &fleet{startCluster(t, memory), make([]net.Conn, *devices), online}
 	t.Logf("%d devices with a broker.memory of %d MiB; the limit on open files lets %d stay connected", len(f.conns), f.memory>>20, f.online)
 	t.Cleanup(f.disconnect)
 
@@ -47,10 +51,9 @@ func TestDevicesReconnect(t *testing.T) {
 	f.disconnect()
 	f.connect(true)
 	t.Logf("reconnect: %v after the kill", time.Since(began).Round(time.Millisecond))
-	f.report(before)
-	f.measure("disconnect", f.disconnect)
-
+	f.leave()
 	failover, other := w.stop()
+	f.report(before)
 	t.Logf("the other queue has paused for %v at the failover, and otherwise for at most %v", failover.Round(time.Millisecond), other.Round(time.Millisecond))
 	if max(failover, other) >= maxPause {
 		t.Errorf("want pauses below %v", maxPause)
@@ -161,6 +164,18 @@ func (f *fleet) disconnect() {
 			f.conns[i] = nil
 		}
 	}
+}
+
+// leave disconnects the devices, and waits until the master has closed their sockets.
+func (f *fleet) leave() {
+	master, began := f.processes()[0], time.Now()
+	f.disconnect()
+	master.until("the devices have left", func() bool {
+		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", master.pid))
+		check(f.t, err)
+		return len(open) < connecting
+	})
+	f.t.Logf("disconnect: %v; the following figures include the reconnect and the other queue", time.Since(began).Round(time.Millisecond))
 }
 
 // A queueWatch sends persistent messages through a queue, one at a time, and records the pauses between their deliveries.
