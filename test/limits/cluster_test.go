@@ -119,7 +119,7 @@ func (f *cluster) inSession(address, id string, work func(*mqttClient) error) er
 
 // signOff ends an MQTT connection in order.
 func signOff(conn net.Conn) error {
-	_, err := conn.Write(new(mqtt.Disconnect).Append(nil, mqtt.V5))
+	_, err := conn.Write((&mqtt.Disconnect{Kind: mqtt.TypeDisconnect}).Append(nil, mqtt.V5))
 	_, _ = io.Copy(io.Discard, conn)                          // until the node closes
 	return errors.Join(err, conn.(*net.TCPConn).SetLinger(0)) // frees the port at once
 }
