@@ -68,7 +68,14 @@ func (reg *registry) load() {
 		reg.declared = make(chan struct{})
 	}
 	reg.queues, reg.topics = map[string]*mailbox{}, map[string]*topic{}
-	reg.temps, reg.subs, reg.clients = map[message.Destination]any{}, map[subscriber]*mailbox{}, map[string][]*mailbox{}
+	stored := ms.cfg.Store.Queues()
+	durables := 0
+	for i := range stored {
+		if stored[i].Subscription != nil {
+			durables++
+		}
+	}
+	reg.temps, reg.subs, reg.clients = map[message.Destination]any{}, make(map[subscriber]*mailbox, durables), make(map[string][]*mailbox, durables)
 	reg.namedByDurables = map[string]int{}
 	reg.pinned = map[*subscription]struct{}{}
 	reg.resources.init(ms.cfg.Limits.Quotas)
@@ -76,7 +83,10 @@ func (reg *registry) load() {
 	reg.creating = map[string]chan struct{}{}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	for _, q := range ms.cfg.Store.Queues() {
+	defer reg.durables.Load()() // no client is served until load returns, so its time adds to each failover
+	defer reg.queueNames.Load()()
+	defer reg.topicNames.Load()()
+	for _, q := range stored {
 		switch q.Kind {
 		case store.KindQueue:
 			if _, retained := binnedTopic(&q); retained || q.Name == removedJobs { // left by a failover; see findForJobs

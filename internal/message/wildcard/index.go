@@ -20,6 +20,7 @@ import (
 // The zero value is an empty index. Searches may run concurrently, but not while the index changes.
 type Index[V any] struct {
 	byName sorted[V]
+	loaded []entry[V] // not nil during a Load
 
 	creating sync.Mutex
 	skipping [maxSkipped]atomic.Pointer[sorted[V]] // list i ignores the first i+1 elements
@@ -31,7 +32,17 @@ const maxSkipped = 8
 // Add stores a value under a name or pattern. id distinguishes the values of one name, and orders the results. Add
 // replaces a value with the same name and id.
 func (x *Index[V]) Add(name string, id uint64, value V) {
-	x.update(entry[V]{name: name, id: id, value: value}, (*sorted[V]).put)
+	if e := (entry[V]{name: name, id: id, value: value}); x.loaded != nil {
+		x.loaded = append(x.loaded, e)
+	} else {
+		x.update(e, (*sorted[V]).put)
+	}
+}
+
+// Load speeds up the filling of a new index. Until the caller calls done, it may only add values, and replace none.
+func (x *Index[V]) Load() (done func()) {
+	x.loaded = []entry[V]{}
+	return func() { x.byName, x.loaded = *newSorted(x.loaded), nil }
 }
 
 // Delete undoes Add. It ignores a value that is not stored.
@@ -194,13 +205,13 @@ func (x *Index[V]) list(skipped int) *sorted[V] {
 	x.creating.Lock()
 	defer x.creating.Unlock()
 	if slot.Load() == nil {
-		list := new(sorted[V])
+		var all []entry[V]
 		for e := range x.byName.entries(x.byName.all()) {
 			if shifted, ok := e.skipping(skipped); ok {
-				list.put(shifted)
+				all = append(all, shifted)
 			}
 		}
-		slot.Store(list)
+		slot.Store(newSorted(all))
 	}
 	return slot.Load()
 }
@@ -312,6 +323,7 @@ func IndexRules[R any](rules []R, patterns func(*R) string) *Index[*R] {
 		return nil
 	}
 	x := new(Index[*R])
+	defer x.Load()()
 	for i := range rules {
 		x.AddList(patterns(&rules[i]), uint64(i), &rules[i])
 	}

@@ -76,14 +76,16 @@ func wantNames(t *testing.T, query string, found func(func(string, uint64) bool)
 
 func TestIndexReadsLists(t *testing.T) {
 	var x Index[string]
-	x.AddList("b.>,a.x,b.y", 2, "list")
+	done := x.Load()
+	x.AddList("b.>,a.x,b.y,a.x", 2, "list")
 	x.Add("a.*", 1, "pattern")
+	done()
 	for names, want := range map[string][]string{"a.x": {"pattern", "list"}, "b.y": {"list"}, "c,a.y": {"pattern"}, "a.x,b": {"pattern", "list"}, "c": nil} {
 		if got := x.Overlapping(names); !slices.Equal(got, want) {
 			t.Errorf("%s overlaps %v, want %v", names, got, want)
 		}
 	}
-	x.DeleteList("b.>,a.x,b.y", 2)
+	x.DeleteList("b.>,a.x,b.y,a.x", 2)
 	if x.Delete("a.*", 1); !x.Empty() {
 		t.Errorf("%v remain", x.Overlapping(">"))
 	}

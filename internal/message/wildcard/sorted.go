@@ -33,6 +33,25 @@ type sorted[V any] struct {
 	blocks [][]entry[V] // none is empty
 }
 
+// newSorted returns a list of entries. That is several times faster than inserting each.
+func newSorted[V any](entries []entry[V]) *sorted[V] {
+	order := make([]*entry[V], len(entries))
+	for i := range entries {
+		order[i] = &entries[i]
+	}
+	slices.SortFunc(order, (*entry[V]).compare)
+	order = slices.CompactFunc(order, func(a, b *entry[V]) bool { return a.id == b.id && a.name == b.name })
+	s := new(sorted[V])
+	for part := range slices.Chunk(order, maxBlock/2) {
+		block := make([]entry[V], len(part))
+		for i, e := range part {
+			block[i] = *e
+		}
+		s.blocks = append(s.blocks, block)
+	}
+	return s
+}
+
 // A position is that of an entry. The position after the last entry is the start of the next block.
 type position struct{ block, at int }
 
