@@ -56,11 +56,12 @@ var growthCases = slices.Concat(
 // growthExceptions has the reasons why some cases may exceed maxGrowth.
 var growthExceptions = map[string]string{
 	"consumers/deliver, by selectors on the queue/STOMP": "each selector tests each message",
-	"backlog/move, by pending messages/API":              bodiesInFiles,
-	"backlog/restore from the bin, by messages/API":      bodiesInFiles,
+	"jobs/deliver, by due jobs/STOMP":                    pointReads,
+	"backlog/move, by pending messages/API":              pointReads,
+	"backlog/restore from the bin, by messages/API":      pointReads,
 }
 
-const bodiesInFiles = "only the larger backlog is in the files of the index, and each moved body is one read"
+const pointReads = "each message needs its own read from the index, which is slower in a larger index"
 
 // through returns one case for each protocol.
 func through(name string, size int, s func(*node, protocol, int) work, protocols ...protocol) (all []growthCase) {
