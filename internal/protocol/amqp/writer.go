@@ -64,6 +64,12 @@ func (w *writer) Weight(it *item) int {
 	return 0
 }
 
+// Confirms reports whether an item accepts a message or a commit.
+func (w *writer) Confirms(it *item) bool {
+	d, ok := it.body.(*wire.Disposition)
+	return ok && d.State == wire.State(accepted)
+}
+
 // Encode appends a frame to the buffer.
 func (w *writer) Encode(it *item) error {
 	c, channel := w.c, uint16(0)

@@ -14,7 +14,7 @@
 //
 // Output is queued, so the broker never waits for a slow client. A writer goroutine runs only while
 // there is output. It takes all queued items, has the protocol encode them, and writes them
-// together.
+// together. A lone confirmation for a client that waits is written at once, by the goroutine that queues it.
 //
 // An idle connection costs one goroutine and no buffer. After a request has blocked, it costs two
 // goroutines, because the original goroutine cannot return before the connection closes.
@@ -47,8 +47,8 @@ var (
 	ErrGone    = errors.New("the client closed the connection without a clean disconnect")
 )
 
-// A Speaker is the protocol handler of a connection. It encodes output items of type T. Only the
-// writer goroutine calls Encode and Sent. Any goroutine may call HangUp.
+// A Speaker is the protocol handler of a connection. It encodes output items of type T. One
+// goroutine at a time calls Encode and Sent. Any goroutine may call HangUp.
 type Speaker[T any] interface {
 	// Encode appends an item to Conn.Buf.
 	Encode(*T) error
@@ -116,7 +116,7 @@ type Conn[T any] struct {
 	writer      writer
 	finalItem   *T // see Part; constant once writer.parting is set
 
-	// Used only by the writer goroutine.
+	// Used by the writer goroutine, and guarded by the lock while there is none.
 	Buf          []byte
 	Leased       bool // Buf holds data that may be written only under the lease
 	Paid         int  // number of pending responses (see Owed) that are in Buf

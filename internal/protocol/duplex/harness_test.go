@@ -30,9 +30,13 @@ type loggedConn struct{ net.Conn }
 func (loggedConn) Fault(error) {}
 
 func newTextConn(t *testing.T) *textConn {
+	return newTextConnOver(t, func(server net.Conn) net.Conn { return loggedConn{server} })
+}
+
+func newTextConnOver(t *testing.T, wrap func(net.Conn) net.Conn) *textConn {
 	server, client := net.Pipe()
 	c := &textConn{client: client, replies: bufio.NewReader(client), unblock: make(chan struct{}), line: map[string]*Line{}}
-	c.Init(loggedConn{server}, &c.mu, c, c.read, Options{Leased: func() bool { return !c.leaseLost.Load() }})
+	c.Init(wrap(server), &c.mu, c, c.read, Options{Leased: func() bool { return !c.leaseLost.Load() }})
 	c.in = bufio.NewReader(&c.Conn)
 	c.Work.Go(c.read)
 	t.Cleanup(func() {
@@ -114,6 +118,8 @@ func (c *textConn) Encode(s *string) error {
 	c.Buf = append(append(c.Buf, *s...), '\n')
 	return nil
 }
+
+func (c *textConn) Confirms(s *string) bool { return strings.HasPrefix(*s, "ok") }
 
 func (c *textConn) Sent()   {}
 func (c *textConn) HangUp() { c.hungUp.Add(1) }

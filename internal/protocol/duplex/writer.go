@@ -30,6 +30,9 @@ type writer struct {
 	text      int // the Weight of Conn.Queue
 	lastBatch int // the initial capacity of the next queue, because an idle connection keeps none
 
+	pooled        *[]byte // where Conn.Buf came from; nil while the connection has no buffer
+	confirmedRead uint64  // see clientWaits
+
 	beat     []byte // the encoded heartbeat
 	beatDue  bool   // a heartbeat must be sent
 	interval time.Duration
@@ -45,15 +48,23 @@ func (c *Conn[T]) Push(it T) {
 
 // Add is like Push, but the caller holds the lock.
 func (c *Conn[T]) Add(it T) {
-	if !c.Broken && !c.Ending {
-		if c.Queue == nil {
-			c.Queue = make([]T, 0, c.writer.lastBatch)
-		}
-		if c.Queue = append(c.Queue, it); c.weigher != nil {
-			c.writer.text += c.weigher.Weight(&c.Queue[len(c.Queue)-1])
-		}
+	if c.enqueue(it) && !c.confirmAtOnce() {
 		c.wake()
 	}
+}
+
+// enqueue appends an item to the queue, unless the output has ended.
+func (c *Conn[T]) enqueue(it T) bool {
+	if c.Broken || c.Ending {
+		return false
+	}
+	if c.Queue == nil {
+		c.Queue = make([]T, 0, c.writer.lastBatch)
+	}
+	if c.Queue = append(c.Queue, it); c.weigher != nil {
+		c.writer.text += c.weigher.Weight(&c.Queue[len(c.Queue)-1])
+	}
+	return true
 }
 
 // PushLast queues the final item. Later items are dropped.
@@ -68,7 +79,8 @@ func (c *Conn[T]) AddLast(it T) {
 	if c.Ending {
 		return
 	}
-	c.Add(it)
+	c.enqueue(it)
+	c.wake()
 	c.Ending = true // also for a client that has left, so that no queued request overtakes a refused one
 	_ = c.conn.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	c.Room.Broadcast()
@@ -91,8 +103,26 @@ func (c *Conn[T]) Wake() {
 func (c *Conn[T]) wake() {
 	if !c.writer.running && !c.Broken {
 		c.writer.running = true
+		c.takeBuffer()
 		c.Work.Go(c.run)
 	}
+}
+
+// takeBuffer gives the connection a buffer, unless it has one.
+func (c *Conn[T]) takeBuffer() {
+	if w := &c.writer; w.pooled == nil {
+		w.pooled = buffers.Get().(*[]byte)
+		c.Buf = (*w.pooled)[:0]
+	}
+}
+
+func (c *Conn[T]) returnBuffer() {
+	w := &c.writer
+	if cap(c.Buf) <= 2*FullBuffer {
+		*w.pooled = c.Buf[:0]
+		buffers.Put(w.pooled)
+	}
+	w.pooled, c.Buf = nil, nil
 }
 
 // Writes reports whether the writer goroutine is running and more items may follow. The caller
@@ -101,8 +131,6 @@ func (c *Conn[T]) Writes() bool { return c.writer.running && !c.Broken && !c.End
 
 // run is the writer goroutine. It writes the queued items in batches until the queue is empty.
 func (c *Conn[T]) run() {
-	pooled := buffers.Get().(*[]byte)
-	c.Buf = (*pooled)[:0]
 	w := &c.writer
 	var spare []T
 	for {
@@ -110,14 +138,10 @@ func (c *Conn[T]) run() {
 		batch, beatDue, last := c.Queue, w.beatDue && !c.Ending, c.Ending
 		parting := w.parting && !last
 		if c.Broken || len(batch) == 0 && !beatDue && !w.more && !parting {
-			buf := c.Buf // the next writer goroutine takes its own buffer
-			w.running, c.Queue, c.Buf = false, nil, nil
+			w.running, c.Queue = false, nil
+			c.returnBuffer()
 			c.Room.Broadcast()
 			c.lock.Unlock()
-			if cap(buf) <= 2*FullBuffer {
-				*pooled = buf[:0]
-				buffers.Put(pooled)
-			}
 			return
 		}
 		if w.text >= maxQueuedText {
@@ -300,11 +324,7 @@ func (c *Conn[T]) timed(write func() error) error {
 	c.memory.writeBegan.Store(0)
 	c.lock.Lock()
 	c.writer.lastWrite = time.Now()
-	if c.Paid > 0 {
-		c.Owed -= c.Paid
-		c.Paid = 0
-		c.Room.Broadcast()
-	}
+	c.creditPaid()
 	ending := c.Ending
 	c.lock.Unlock()
 	if !ending && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -312,6 +332,15 @@ func (c *Conn[T]) timed(write func() error) error {
 		c.Blame(err)
 	}
 	return err
+}
+
+// creditPaid records that the responses in Buf are written. The caller holds the lock.
+func (c *Conn[T]) creditPaid() {
+	if c.Paid > 0 {
+		c.Owed -= c.Paid
+		c.Paid = 0
+		c.Room.Broadcast()
+	}
 }
 
 // awaitLease waits until this node may deliver and confirm. It polls, because the lease depends on

@@ -50,6 +50,9 @@ func (c *connection) add(it item) {
 	c.Add(it)
 }
 
+// Confirms reports whether an item is an acknowledgement.
+func (w *writer) Confirms(it *item) bool { return it.ack != 0 && it.outbound == nil }
+
 // Encode appends a packet to the buffer.
 func (w *writer) Encode(it *item) error {
 	c := w.c

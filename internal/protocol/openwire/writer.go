@@ -51,6 +51,9 @@ func (w *writer) Weight(it *item) int {
 	return 0
 }
 
+// Confirms reports whether an item is a plain Response.
+func (w *writer) Confirms(it *item) bool { return it.response && it.command == nil }
+
 // Encode appends an item to the buffer.
 func (w *writer) Encode(it *item) (err error) {
 	c := w.c

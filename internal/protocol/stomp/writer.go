@@ -28,6 +28,11 @@ type writer struct {
 // Weight returns the bytes of the client's text that a reply can repeat.
 func (w *writer) Weight(it *item) int { return len(it.receipt) + len(it.frame) }
 
+// Confirms reports whether an item is a RECEIPT that needs no write of its own.
+func (w *writer) Confirms(it *item) bool {
+	return it.answer && it.frame == nil && !w.s.opt.FrameByFrame
+}
+
 // Encode appends a frame to the buffer.
 func (w *writer) Encode(it *item) error {
 	s := w.s

@@ -8,8 +8,10 @@ import (
 	"net"
 	"runtime/debug"
 	"sync/atomic"
+	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/platform"
 	"github.com/quorate/quorate/internal/protocol/duplex"
 )
 
@@ -19,7 +21,8 @@ import (
 type Conn struct {
 	net.Conn
 	server       *Server
-	raw          *rawConn // connection underneath TLS; nil without TLS
+	raw          *rawConn        // connection underneath TLS; nil without TLS
+	plain        syscall.RawConn // the socket of a TCP connection without TLS; otherwise nil
 	acceptedAt   time.Time
 	halfOpenElem *list.Element // element in the list of half-open connections; guarded by server.mu
 	loginTimer   *time.Timer   // closes the connection if it is not established in time
@@ -52,6 +55,15 @@ func (c *Conn) Write(b []byte) (int, error) {
 		return 0, errRejected
 	}
 	return c.Conn.Write(b)
+}
+
+// TryWrite writes as much of b as the socket accepts without blocking, and returns that number of bytes.
+// It writes nothing on a connection with TLS.
+func (c *Conn) TryWrite(b []byte) int {
+	if c.plain == nil || c.rejected.Load() {
+		return 0
+	}
+	return platform.TryWrite(c.plain, b)
 }
 
 // Close closes the connection. It does nothing on a rejected connection, which the server closes
@@ -136,6 +148,9 @@ func (s *Server) start(nc net.Conn) {
 	}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.wrapTLS()
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		c.plain, _ = tcp.SyscallConn() // after an error, Write reports the cause
+	}
 	full, ok := s.admit(c)
 	if !ok {
 		c.cancel()
