@@ -80,7 +80,7 @@ func (c *localConn) submit(o *op) {
 // enqueue adds a request that proposes nothing now. If the client waits for it, the log must not delay the earlier ones.
 func (c *localConn) enqueue(o *op) {
 	if c.pipe.add(o, false) {
-		c.master.cfg.Store.Propose(new(store.Batch), func(store.Result, error) {})
+		c.master.hurryLog()
 	}
 }
 

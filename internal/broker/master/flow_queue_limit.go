@@ -17,6 +17,7 @@ import (
 // A gate wakes the senders that wait for space in a mailbox.
 type gate struct {
 	waiting atomic.Bool // changed may be non-nil
+	delayed atomic.Bool // the log may be delaying an acknowledgement that frees space
 
 	mu      sync.Mutex
 	changed chan struct{} // closed by open; nil unless a sender is waiting
@@ -45,6 +46,22 @@ func (g *gate) open() {
 		g.changed = nil
 	}
 	g.waiting.Store(false)
+}
+
+// mayDelay reports whether the log may delay the removal of a's messages, because no sender waits for their space.
+// A sender that arrives later ends the delay; see queueFull.changed.
+func (a *ackSet) mayDelay() bool {
+	g := &a.source.box.gate
+	if g.waiting.Load() {
+		return false
+	}
+	g.delayed.Store(true)
+	for i := range a.more {
+		if !a.more[i].mayDelay() {
+			return false
+		}
+	}
+	return true
 }
 
 // A volume is a number of messages with their total size.
@@ -294,6 +311,9 @@ func (b *mailbox) full(reserved, need volume) *queueFull {
 // changed returns a channel that is closed when another attempt may have another result.
 func (o *queueFull) changed() <-chan struct{} {
 	opened := o.box.gate.wait()
+	if !o.undecided && o.box.gate.delayed.Swap(false) {
+		o.box.shard.master.hurryLog()
+	}
 	if now := o.box.full(o.box.intake.reserved.Load().orZero(), o.need); now == nil || now.undecided != o.undecided {
 		o.box.gate.open()
 	}

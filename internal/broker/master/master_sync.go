@@ -32,6 +32,11 @@ func (ms *master) syncLog(ctx context.Context) error {
 	return ms.proposeBatch(new(store.Batch)).wait(ctx)
 }
 
+// hurryLog ends the delay of the earlier proposals; see store.Batch.Later.
+func (ms *master) hurryLog() {
+	ms.cfg.Store.Propose(new(store.Batch), func(store.Result, error) {}) // each of them learns of a failure by itself
+}
+
 // syncShards waits until each shard has handled its earlier events, and has received the pages that
 // it had requested.
 func (ms *master) syncShards(ctx context.Context) error {

@@ -118,6 +118,7 @@ func (s *subscription) consume(o *op) {
 		s.conn.submit(o)
 		return
 	}
+	o.noReply = o.noReply && o.ack.mayDelay()
 	s.conn.propose(o, b)
 }
 
