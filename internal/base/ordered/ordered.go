@@ -18,11 +18,23 @@ const (
 	spareBlock = 16  // the largest capacity that an empty list keeps for its next elements
 )
 
-// A List is a sorted set. The zero value is empty. It is not safe for concurrent use, and must not change
-// during an iteration.
+// A List is a sorted set. The zero value is empty. It may be read concurrently, but must not change
+// during a read or an iteration.
 type List[T Element[T]] struct {
 	blocks [][]T // no block is empty, except the only block of an empty list
 	n      int
+}
+
+// New returns a list of the elements, with one of those that are equal. That is several times faster than adding each.
+// It reorders the slice, and does not keep it.
+func New[T Element[T]](elements []T) *List[T] {
+	slices.SortFunc(elements, T.Compare)
+	elements = slices.CompactFunc(elements, func(a, b T) bool { return a.Compare(b) == 0 })
+	l := &List[T]{n: len(elements)}
+	for part := range slices.Chunk(elements, maxBlock/2) {
+		l.blocks = append(l.blocks, slices.Clone(part))
+	}
+	return l
 }
 
 // Len returns the number of elements.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/base/ordered"
 )
 
 // An Index stores values under names and patterns, and finds those that overlap a name or pattern. The cost of a
@@ -26,6 +28,28 @@ type Index[V any] struct {
 	skipping [maxSkipped]atomic.Pointer[sorted[V]] // list i ignores the first i+1 elements
 }
 
+// An entry is one name of an Index, with one of its values.
+type entry[V any] struct {
+	value V
+	name  string
+	id    uint64
+	from  int // offset in name of the key by which the entry is sorted
+}
+
+func (e entry[V]) key() string { return e.name[e.from:] }
+
+func (e entry[V]) Compare(o entry[V]) int {
+	if c := strings.Compare(e.key(), o.key()); c != 0 {
+		return c
+	}
+	return cmp.Or(cmp.Compare(e.id, o.id), strings.Compare(e.name, o.name))
+}
+
+type (
+	sorted[V any] = ordered.List[entry[V]]
+	span[V any]   = ordered.Span[entry[V]]
+)
+
 // maxSkipped limits the lists of an Index, and thereby the memory of an entry.
 const maxSkipped = 8
 
@@ -35,19 +59,19 @@ func (x *Index[V]) Add(name string, id uint64, value V) {
 	if e := (entry[V]{name: name, id: id, value: value}); x.loaded != nil {
 		x.loaded = append(x.loaded, e)
 	} else {
-		x.update(e, (*sorted[V]).put)
+		x.update(e, (*sorted[V]).Add)
 	}
 }
 
 // Load speeds up the filling of a new index. Until the caller calls done, it may only add values, and replace none.
 func (x *Index[V]) Load() (done func()) {
 	x.loaded = []entry[V]{}
-	return func() { x.byName, x.loaded = *newSorted(x.loaded), nil }
+	return func() { x.byName, x.loaded = *ordered.New(x.loaded), nil }
 }
 
 // Delete undoes Add. It ignores a value that is not stored.
 func (x *Index[V]) Delete(name string, id uint64) {
-	x.update(entry[V]{name: name, id: id}, (*sorted[V]).remove)
+	x.update(entry[V]{name: name, id: id}, func(list *sorted[V], e entry[V]) { list.Delete(e) })
 }
 
 // AddList is Add for a comma-separated list.
@@ -100,7 +124,7 @@ func (e entry[V]) skipping(n int) (entry[V], bool) {
 }
 
 // Empty reports whether the index has no values.
-func (x *Index[V]) Empty() bool { return len(x.byName.blocks) == 0 }
+func (x *Index[V]) Empty() bool { return x.byName.Len() == 0 }
 
 // Overlapping returns the values whose names overlap a name, a pattern or a list, one for each id and in the order of the ids.
 // Every comparison of this package implies an overlap, so the caller can apply any of them to the result.
@@ -125,7 +149,7 @@ func (x *Index[V]) Overlapping(names string) []V {
 func (x *Index[V]) Reached(pattern string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		found := x.search(nil, pattern)
-		slices.SortFunc(found, (*entry[V]).compareNames)
+		slices.SortFunc(found, func(a, b *entry[V]) int { return strings.Compare(a.name, b.name) })
 		for _, e := range found {
 			if Reaches(pattern, e.name) && !yield(e.name, e.value) {
 				return
@@ -134,14 +158,11 @@ func (x *Index[V]) Reached(pattern string) iter.Seq2[string, V] {
 	}
 }
 
-func (e *entry[V]) compareNames(o *entry[V]) int { return strings.Compare(e.name, o.name) }
-
 // WithPrefix returns the entries whose names begin with prefix, sorted by name. The prefix may end within an element.
 func (x *Index[V]) WithPrefix(prefix string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
-		list := &x.byName
-		in := list.narrow(list.all(), func(e *entry[V]) int { return strings.Compare(e.name[:min(len(prefix), len(e.name))], prefix) })
-		for e := range list.entries(in) {
+		in := x.byName.Span().Narrow(func(e *entry[V]) int { return strings.Compare(e.name[:min(len(prefix), len(e.name))], prefix) })
+		for e := range in.All() {
 			if !yield(e.name, e.value) {
 				return
 			}
@@ -163,8 +184,8 @@ func (x *Index[V]) search(found []*entry[V], pattern string) []*entry[V] {
 func (x *Index[V]) countedSearch(found []*entry[V], pattern string) (_ []*entry[V], steps int) {
 	for budget := firstBudget; ; budget *= 4 {
 		for skipped, rest := range starts(pattern) {
-			d := descent[V]{list: x.list(skipped), pattern: pattern, found: found, budget: budget}
-			d.visit(d.list.all(), 0, rest, true)
+			d := descent[V]{pattern: pattern, found: found, budget: budget}
+			d.visit(x.list(skipped).Span(), 0, rest, true)
 			if steps += d.steps; !d.exhausted {
 				return d.found, steps
 			}
@@ -206,19 +227,18 @@ func (x *Index[V]) list(skipped int) *sorted[V] {
 	defer x.creating.Unlock()
 	if slot.Load() == nil {
 		var all []entry[V]
-		for e := range x.byName.entries(x.byName.all()) {
+		for e := range x.byName.All() {
 			if shifted, ok := e.skipping(skipped); ok {
 				all = append(all, shifted)
 			}
 		}
-		slot.Store(newSorted(all))
+		slot.Store(ordered.New(all))
 	}
 	return slot.Load()
 }
 
 // A descent searches one list for the entries that overlap a pattern.
 type descent[V any] struct {
-	list    *sorted[V]
 	pattern string
 	found   []*entry[V]
 
@@ -240,20 +260,19 @@ const fewEntries = 8
 
 // visit searches a span whose keys have the same elements in their first offset bytes, and at least one further element.
 // rest has the remaining elements of the pattern, unless more is false.
-func (d *descent[V]) visit(in span, offset int, rest string, more bool) {
-	if in.lo == in.hi {
+func (d *descent[V]) visit(in span[V], offset int, rest string, more bool) {
+	if in.Empty() {
 		return
 	}
 	d.step()
 	element, rest, further := strings.Cut(rest, ".")
-	small := in.lo.block == in.hi.block && in.hi.at-in.lo.at <= fewEntries || d.list.next(in.lo) == in.hi
 	switch {
-	case small || element == ">":
+	case in.AtMost(fewEntries) || element == ">":
 		d.collect(in)
 	case element == "*":
-		for in.lo != in.hi && !d.exhausted {
-			own, _, continues := strings.Cut(d.list.at(in.lo).key()[offset:], ".")
-			in.lo = d.branch(in, offset, own, continues, rest, further).hi
+		for !in.Empty() && !d.exhausted {
+			own, _, continues := strings.Cut(in.First().key()[offset:], ".")
+			in = in.After(d.branch(in, offset, own, continues, rest, further))
 		}
 	default:
 		elements := []string{">", "*", element}
@@ -269,11 +288,11 @@ func (d *descent[V]) visit(in span, offset int, rest string, more bool) {
 
 // branch searches and returns the part of a span whose next element is own. It takes either the keys that continue after
 // that element, or those that end with it. Other keys can lie between the two, as "a-" does between "a" and "a.b".
-func (d *descent[V]) branch(in span, offset int, own string, continues bool, rest string, more bool) span {
+func (d *descent[V]) branch(in span[V], offset int, own string, continues bool, rest string, more bool) span[V] {
 	if d.exhausted {
 		return in
 	}
-	in = d.list.narrow(in, func(e *entry[V]) int {
+	in = in.Narrow(func(e *entry[V]) int {
 		if continues {
 			return compareBranch(e.key()[offset:], own)
 		}
@@ -285,7 +304,7 @@ func (d *descent[V]) branch(in span, offset int, own string, continues bool, res
 		d.collect(in)
 	case continues:
 		d.visit(in, offset+len(own)+1, rest, more)
-	case in.lo != in.hi:
+	case !in.Empty():
 		d.step()
 	}
 	return in
@@ -303,8 +322,8 @@ func compareBranch(key, element string) int {
 }
 
 // collect adds the entries of a span that overlap the pattern to the result.
-func (d *descent[V]) collect(in span) {
-	for e := range d.list.entries(in) {
+func (d *descent[V]) collect(in span[V]) {
+	for e := range in.All() {
 		if overlaps(d.pattern, e.name) {
 			d.found = append(d.found, e)
 			d.budget += stepsPerResult
