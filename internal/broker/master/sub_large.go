@@ -81,7 +81,7 @@ func (b *mailbox) useTurn(l *source, m *message.Message) *largeTurn {
 	t, c := b.largeTurns[i], l.sub.conn
 	b.largeTurns, t.message = slices.Delete(b.largeTurns, i, i+1), nil
 	t.hold.Watch(func() {
-		if c.Outlet.(broker.Streamer).WriteStalled() {
+		if !c.Ended.Load() && c.Outlet.(broker.Streamer).WriteStalled() {
 			c.master.cfg.Logger.Warn("Disconnecting a consumer", "remote", c.Info().Remote, "destination", broker.Clip(b.dest.String()), "err", budget.ErrStalled)
 			c.Fail(&broker.Error{Kind: broker.KindResourceLimit, Op: "deliver", Err: budget.ErrStalled})
 		}
