@@ -162,20 +162,33 @@ func (s *subscription) Compare(o *subscription) int {
 	return cmp.Or(s.conn.Compare(o.conn), cmp.Compare(s.number, o.number))
 }
 
+// enlist shows s to operators, until unlist is called.
+func (t *connTable) enlist(s *subscription) {
+	if t.consumers.add(s); s.spec.Browser {
+		t.browsers.add(s)
+	}
+}
+
+func (t *connTable) unlist(s *subscription) {
+	if t.consumers.remove(s); s.spec.Browser {
+		t.browsers.remove(s)
+	}
+}
+
 // addSubscription makes s a consumer of the connection. It reports false if the connection has been closed.
 func (c *localConn) addSubscription(s *subscription) bool {
 	if c.id != 0 { // operators do not see internal connections
-		c.master.conns.consumers.add(s) // first, because the connection may end s as soon as it has it
+		c.master.conns.enlist(s) // first, because the connection may end s as soon as it has it
 	}
 	if own(c, &c.mu.subs, s) {
 		return true
 	}
-	c.master.conns.consumers.remove(s)
+	c.master.conns.unlist(s)
 	return false
 }
 
 // removeSubscription undoes addSubscription.
 func (c *localConn) removeSubscription(s *subscription) {
 	disown(c, &c.mu.subs, s)
-	c.master.conns.consumers.remove(s)
+	c.master.conns.unlist(s)
 }

@@ -62,6 +62,22 @@ func TestListsFollowTheBroker(t *testing.T) {
 	}
 }
 
+func TestSubscribersOfAQueueIncludeItsBrowsers(t *testing.T) {
+	r := newRig(t, nil)
+	s, c := &Scope{b: r.b}, r.connect("")
+	for _, name := range []string{"a.b", "a.>", "other"} {
+		c.subscribe(broker.Spec{Destination: queueNamed(name), Browser: true})
+	}
+	_, browsers := s.SubscribersOf(queueNamed("a.b"))
+	if got := describe(browsers, func(c ConsumerStats) string { return c.Spec.Destination.Name }); !slices.Equal(got, []string{"a.b", "a.>"}) {
+		t.Errorf("the queue has the subscribers %v, want the two browsers that match it", got)
+	}
+	c.c.Close()
+	if _, left := s.SubscribersOf(queueNamed("a.b")); len(left) > 0 {
+		t.Errorf("the queue has %d subscribers after their connection has closed, want none", len(left))
+	}
+}
+
 type countedItem struct {
 	n        int
 	compared *int

@@ -154,7 +154,7 @@ func (c *localConn) endSubscriptions() {
 	c.mu.subs = nil
 	c.mu.Unlock()
 	for s := range subs {
-		c.master.conns.consumers.remove(s)
+		c.master.conns.unlist(s)
 		s.endWithConn()
 	}
 }

@@ -15,6 +15,7 @@ type connTable struct {
 	master    *master
 	accepted  atomic.Uint64 // number of accepted connections
 	consumers catalog[*subscription]
+	browsers  catalog[*subscription] // those of consumers that no queue knows as its consumers
 
 	sync.Mutex
 	closed      bool

@@ -76,11 +76,12 @@ func (s *Scope) Durable(client, name string) (DestinationStats, bool) {
 	return DestinationStats{}, false
 }
 
-// SubscribersOf returns those of Destinations and Consumers that are durable subscriptions or consumers of d.
+// SubscribersOf returns those of Destinations and Consumers that are durable subscriptions, consumers or browsers of d.
 func (s *Scope) SubscribersOf(d message.Destination) (durables []DestinationStats, consumers []ConsumerStats) {
 	durables, consumers = s.b.DurablesOf(d)
+	consumers = slices.Concat(s.b.ConsumersOf(d), s.b.browsersOf(d), consumers)
 	return visible(s, durables, func(d *DestinationStats) message.Destination { return d.Destination }),
-		visible(s, append(s.b.ConsumersOf(d), consumers...), func(c *ConsumerStats) message.Destination { return c.Spec.Destination })
+		visible(s, consumers, func(c *ConsumerStats) message.Destination { return c.Spec.Destination })
 }
 
 func (s *Scope) Consumers() []ConsumerStats {

@@ -53,6 +53,20 @@ func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
 	return all
 }
 
+// browsersOf returns the clients' browsers whose destination includes a queue.
+func (b *Broker) browsersOf(d message.Destination) (all []ConsumerStats) {
+	ms := b.current()
+	if ms == nil {
+		return nil
+	}
+	for _, s := range ms.conns.browsers.all() {
+		if to := s.spec.Destination; to.Kind == d.Kind && reaches(to.Name, d.Name) {
+			all = append(all, s.stats())
+		}
+	}
+	return all
+}
+
 // DurablesOf returns the durable subscriptions that match a topic, and their consumers.
 func (b *Broker) DurablesOf(d message.Destination) (durables []DestinationStats, consumers []ConsumerStats) {
 	ms := b.current()
