@@ -119,7 +119,7 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		configLog.Warn(report.Text(f))
 	}
 	platform.RelaxTimers()
-	defer limits.LimitProcess(cfg.MemoryLimit, log.With(logging.ComponentKey, "quorate.node"))()
+	defer limits.LimitProcess(cfg.MemoryLimit, cfg.GrantedMemory(), log.With(logging.ComponentKey, "quorate.node"))()
 	n, err := node.New(world, cfg, report, log, Version)
 	if err != nil {
 		return err

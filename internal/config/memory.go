@@ -31,6 +31,9 @@ func (l *loader) divideMemory() {
 	}
 }
 
+// GrantedMemory returns the memory limit of the node's container or service in bytes, or 0.
+func (c *Config) GrantedMemory() int64 { return c.granted }
+
 // LargestFrame returns the size in bytes above which the node has no memory for a message.
 func (c *Config) LargestFrame() int64 { return limits.LargestFrame(c.MemoryLimit, c.granted) }
 

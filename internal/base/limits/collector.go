@@ -20,10 +20,9 @@ func ProcessMemory() int64 {
 	return debug.SetMemoryLimit(-1)
 }
 
-// LimitProcess sets the soft memory limit of the process. The garbage collector never pauses while the
-// memory in use exceeds its limit, even in an idle process. Its limit therefore follows that memory
-// upward and back, until the caller calls stop.
-func LimitProcess(memory int64, log *slog.Logger) (stop func()) {
+// LimitProcess sets the soft memory limit of the process, and adjusts it to the memory in use until the caller calls stop.
+// granted is the limit of the process's container or service, or 0.
+func LimitProcess(memory, granted int64, log *slog.Logger) (stop func()) {
 	processMemory.Store(memory)
 	debug.SetMemoryLimit(memory)
 	done := make(chan struct{})
@@ -37,7 +36,7 @@ func LimitProcess(memory int64, log *slog.Logger) (stop func()) {
 			case <-tick:
 			}
 			used := memoryInUse()
-			debug.SetMemoryLimit(max(memory, used+used/16))
+			debug.SetMemoryLimit(collectorLimit(memory, granted, used))
 			if used > memory && time.Since(warned) > time.Hour {
 				warned = time.Now()
 				log.Warn("The memory in use exceeds broker.memory, which slows this node: raise that setting", "used", used, "limit", memory)
@@ -50,6 +49,13 @@ func LimitProcess(memory int64, log *slog.Logger) (stop func()) {
 		processMemory.Store(0)
 		debug.SetMemoryLimit(memory)
 	}
+}
+
+// collectorLimit returns the garbage collector's limit. The collector never pauses while the memory in use exceeds that
+// limit, even in an idle process. With too little room, it takes half of the processors, and the runtime then lets the heap grow
+// unchecked. The room is therefore larger where the memory is known to be there.
+func collectorLimit(memory, granted, used int64) int64 {
+	return max(memory, used+used/16, min(used+used/3, granted/6*5))
 }
 
 // memoryInUse returns the bytes that count toward the collector's limit, and that no collection frees.

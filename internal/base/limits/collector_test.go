@@ -15,7 +15,7 @@ func TestCollectorLimitFollowsMemoryInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const memory = 64 << 20
 		var log strings.Builder
-		stop := LimitProcess(memory, slog.New(slog.NewTextHandler(&log, nil)))
+		stop := LimitProcess(memory, 0, slog.New(slog.NewTextHandler(&log, nil)))
 		limit := func() int64 {
 			runtime.GC()
 			time.Sleep(2 * time.Second)
@@ -35,4 +35,13 @@ func TestCollectorLimitFollowsMemoryInUse(t *testing.T) {
 			t.Errorf("%d warnings, want 1", n)
 		}
 	})
+}
+
+func TestCollectorUsesTheRoomOfAContainer(t *testing.T) {
+	const memory, granted = 300, 600
+	for used, want := range map[int64]int64{100: memory, 300: 400, 450: 500, 480: 510} {
+		if got := collectorLimit(memory, granted, used); got != want {
+			t.Errorf("with %d in use, the collector's limit is %d, want %d", used, got, want)
+		}
+	}
 }
