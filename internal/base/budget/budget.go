@@ -9,6 +9,9 @@
 // without a deadlock. If that owner waits for a stalled client while others need the overdraft, the
 // client is disconnected. A client that is only slow is disconnected only for a fast one, because two slow
 // clients would interrupt each other for ever. Bridges never interrupt each other for being slow.
+//
+// A consumer may stop reading while it works on an earlier message. Its delivery therefore moves from the overdraft to
+// limits.PausedMemory, and it is disconnected only if that share is full.
 package budget
 
 import (
@@ -72,6 +75,7 @@ type Budget struct {
 
 	mu        sync.Mutex
 	free      int // bytes left in the pool
+	paused    int // bytes in use of limits.PausedMemory
 	overdraft [Load + 1]*claim
 	waiting   []*claim // oldest first
 	shared    []*claim
@@ -81,6 +85,7 @@ type Budget struct {
 type claim struct {
 	stage   Stage
 	pooled  int // bytes taken from the pool; 0 for the owner of an overdraft
+	paused  int // bytes taken from limits.PausedMemory
 	wanted  int
 	granted chan struct{}
 	holds   []*Hold
@@ -194,6 +199,17 @@ func (b *Budget) grant(c *claim) bool {
 	default:
 		return false
 	}
+	b.paused, c.paused = b.paused-c.paused, 0
+	return true
+}
+
+// pause moves a delivery from the overdraft to limits.PausedMemory, and reports whether there was room.
+func (b *Budget) pause(c *claim) bool {
+	if c.stage != Deliver || int64(b.paused+c.wanted) > b.Of(limits.PausedMemory) {
+		return false
+	}
+	b.overdraft[Deliver], b.paused, c.paused = nil, b.paused+c.wanted, c.wanted
+	b.serve()
 	return true
 }
 
@@ -376,6 +392,9 @@ func (h *Hold) stalled(s Stage) (evictions []func()) {
 		if owner.evict != nil && now.After(owner.deadline) && (!patient || now.After(owner.stallsAt)) {
 			evictions = append(evictions, owner.evict)
 		}
+	}
+	if len(evictions) > 0 && b.pause(c) {
+		return nil
 	}
 	return evictions
 }

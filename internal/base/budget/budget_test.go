@@ -25,7 +25,7 @@ func take(t *testing.T, b *Budget, s Stage, n int) *Hold {
 func withBudget(t *testing.T, test func(*testing.T, *Budget)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(limits.BaseMemory)
-		if test(t, b); b.free != basePool || b.overdraft != [Load + 1]*claim{} || len(b.waiting)+len(b.shared) > 0 {
+		if test(t, b); b.free != basePool || b.paused != 0 || b.overdraft != [Load + 1]*claim{} || len(b.waiting)+len(b.shared) > 0 {
 			t.Errorf("%d bytes, the overdrafts %v and the shared claims %v are still in use", basePool-b.free, b.overdraft, b.shared)
 		}
 	})
@@ -70,6 +70,26 @@ func TestOnlyAStalledClientThatBlocksOthersIsEvicted(t *testing.T) {
 			t.Error("a client was evicted although it blocked nobody or made progress")
 		}
 		next.Wait()
+	})
+}
+
+func TestBusyConsumerIsEvictedOnlyWithoutRoomForItsDelivery(t *testing.T) {
+	withBudget(t, func(t *testing.T, b *Budget) {
+		size := int(limits.PausedMemory.Base) / 2
+		defer take(t, b, Receive, basePool).Release()
+		var busy []*Hold
+		for range 3 {
+			h := take(t, b, Deliver, size)
+			defer h.Release()
+			h.Watch(h.Release)
+			busy = append(busy, h)
+		}
+		take(t, b, Deliver, size).Release()
+		for i, h := range busy {
+			if h.Released() != (i == 2) {
+				t.Errorf("consumer %d was evicted: %v", i, h.Released())
+			}
+		}
 	})
 }
 

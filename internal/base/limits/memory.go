@@ -42,6 +42,7 @@ var (
 	BlockedMemory     = Share{"requests behind blocked sends", 128 << 20, shrinks, ""}
 	StateMemory       = Share{"sessions, transaction ids and cached names beyond 64 KiB for each connection", 96 << 20, shrinks | grows, ""}
 	UnwrittenMemory   = Share{"deliveries not yet written, beyond 16 KiB and one message for each connection", 32 << 20, shrinks | grows, ""}
+	PausedMemory      = Share{"large deliveries to consumers that have stopped reading", 128 << 20, shrinks | grows, ""}
 	DeliveryMemory    = Share{"unacknowledged or suspended deliveries, for each connection", 128 << 20, shrinks, ""}
 	UnsettledMemory   = Share{"unsettled non-persistent deliveries, for each AMQP connection", 64 << 20, shrinks, ""}
 	HandoverMemory    = Share{"non-persistent messages in a planned transfer", 64 << 20, shrinks, "usage.handoverLimit"}
@@ -79,7 +80,7 @@ var Buffers = []Share{
 // that need much of only one.
 var Ceilings = []Share{
 	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
-	StateMemory, UnwrittenMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
+	StateMemory, UnwrittenMemory, PausedMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
 	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
 

@@ -147,12 +147,13 @@ func TestLargeDeliveriesTakeTurns(t *testing.T) {
 	persistent := func(d message.Destination, body string) *message.Message {
 		return &message.Message{ID: body[:5], Destination: d, Persistent: true, Body: []byte(body)}
 	}
-	smallPool := func(c *Config) { c.Limits.Budget, c.Limits.Memory = budget.New(5<<20), limits.MessageMemory.Base }
+	smallPool := func(c *Config) { c.Limits.Budget, c.Limits.Memory = budget.New(8<<20), limits.MessageMemory.Base }
 	simulate(t, "different messages", func(t *testing.T) {
 		r := newRig(t, smallPool)
-		stuck, patient := r.connectSocket(), r.connectSocket()
+		busy, stuck, patient := r.connectSocket(), r.connectSocket(), r.connectSocket()
+		busy.stuck.Store(true)
 		stuck.stuck.Store(true)
-		for i, c := range []*client{stuck, patient} {
+		for i, c := range []*client{busy, stuck, patient} {
 			q := queueNamed(fmt.Sprint(i))
 			c.subscribe(broker.Spec{Destination: q})
 			r.connect("").send(persistent(q, fmt.Sprint(i, large)), nil)
@@ -161,10 +162,13 @@ func TestLargeDeliveriesTakeTurns(t *testing.T) {
 		patient.subscribe(broker.Spec{Destination: queueNamed("small")})
 		patient.sends(queueNamed("small"), 1, 1)
 		patient.expect("1")
-		advance(2 * budget.StallTime)
+		advance(3 * budget.StallTime)
 		wantKind(t, await(t, stuck.closed), broker.KindResourceLimit)
 		stuck.c.Close()
-		patient.expect(fmt.Sprint(1, large))
+		patient.expect(fmt.Sprint(2, large))
+		if len(busy.closed) > 0 {
+			t.Error("a consumer was disconnected although the node had room for its message")
+		}
 	})
 	simulate(t, "one message", func(t *testing.T) {
 		r := newRig(t, smallPool)
