@@ -45,6 +45,8 @@ var connections = []Limit{
 		Beyond: "Dispatch to the connection pauses."},
 	{Resource: "Deliveries not yet written to the sockets; a tenth of `broker.memory`", Scope: "broker", Value: UnwrittenMemory.Base, Unit: Bytes,
 		Beyond: "The previous limit falls to 16 KiB, and the next one to one message."},
+	{Resource: "Deliveries above 1 MiB to consumers that have stopped reading; two fifths of `broker.memory`", Scope: "broker", Value: PausedMemory.Base, Unit: Bytes,
+		Beyond: "The next such consumer is disconnected if other large deliveries are waiting."},
 	{Resource: "Deliveries that wait for a consumer's credit or window", Scope: "consumer", Source: "broker/master.maxSuspended", Unit: Bytes,
 		Beyond: "Dispatch to that consumer pauses."},
 	{Resource: "Deliveries that wait for credit or a window", Scope: "connection", Value: DeliveryMemory.Base, Unit: Bytes,
