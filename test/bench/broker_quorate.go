@@ -116,12 +116,8 @@ func (q *quorate) Start(dir string) error {
 	if q.entry = master; q.route == throughSlave {
 		q.entry = (master + 1) % 3
 	}
-	if q.route != toMaster { // a slave accepts clients a little later than the master
-		for _, a := range q.listeners[stomp] {
-			if err := waitPort(a, electionTimeout); err != nil {
-				return err
-			}
-		}
+	if err := q.awaitAllNodes(); err != nil {
+		return err
 	}
 	q.syscalls = countSyscalls(q.Pids())
 	return nil
@@ -135,6 +131,19 @@ func (q *quorate) Stop() {
 
 // electionTimeout is how long the benchmark waits for a master.
 const electionTimeout = 20 * time.Second
+
+// awaitAllNodes waits until every node is ready. Two nodes can found the cluster, and are faster until the third has joined.
+func (q *quorate) awaitAllNodes() error {
+	deadline := time.Now().Add(electionTimeout)
+	for _, node := range q.console {
+		for ; !probe(node, "/readyz"); <-time.After(10 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				return fmt.Errorf("the node at %s is not ready", node)
+			}
+		}
+	}
+	return nil
+}
 
 // masterIndex waits for a master, and returns its index.
 func (q *quorate) masterIndex() (int, error) {

@@ -76,8 +76,11 @@ func (p polling) during(d time.Duration) error {
 }
 
 // isMaster reports whether a node is the master.
-func isMaster(node string) bool {
-	resp, err := http.Get("http://" + node + "/leaderz")
+func isMaster(node string) bool { return probe(node, "/leaderz") }
+
+// probe reports whether a node passes the health check with the given path.
+func probe(node, path string) bool {
+	resp, err := http.Get("http://" + node + path)
 	if err != nil {
 		return false
 	}
