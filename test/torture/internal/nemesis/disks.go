@@ -173,6 +173,7 @@ func replace(a *Act) {
 			members[i] = replacement
 		}
 	}
+	a.passDiskLoss(old, replacement)
 	a.Seat(members...)
 	a.Cluster.Configure(members...)
 	a.wait(time.Millisecond, 3*time.Second)

@@ -125,6 +125,13 @@ func (w *World) reserveDiskLoss(n *proc.Node) bool {
 	return true
 }
 
+// passDiskLoss records that the empty replacement stands for the node that lost its disk. It is no voter until it has joined.
+func (w *World) passDiskLoss(old, replacement *proc.Node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lost[slices.Index(w.lost, old)] = replacement
+}
+
 // reserveMove reports whether a node may get another name, and records the change. The cluster cannot
 // recognize a node that loses its disk and its name at the same time.
 func (w *World) reserveMove(n *proc.Node) bool {
