@@ -157,7 +157,8 @@ type nodeDisk struct {
 func peerDisks(st replica.Status) (all []nodeDisk) {
 	for _, p := range st.Peers {
 		i := slices.IndexFunc(st.Table.Seats, func(s seat.Member) bool { return s.ID == uint64(p.ID) })
-		if i >= 0 && p.Up && !p.Behind && p.Disk.Room >= 0 {
+		confirms := p.Up && !p.Behind && p.Disk.Room >= 0
+		if i >= 0 && confirms {
 			all = append(all, nodeDisk{st.Table.Seats[i].Name, p.Disk.Room})
 		}
 	}
