@@ -52,8 +52,8 @@ func LimitProcess(memory, granted int64, log *slog.Logger) (stop func()) {
 }
 
 // collectorLimit returns the garbage collector's limit. The collector never pauses while the memory in use exceeds that
-// limit, even in an idle process. With too little room, it takes half of the processors, and the runtime then lets the heap grow
-// unchecked. The room is therefore larger where the memory is known to be there.
+// limit, even in an idle process. With too little headroom, it takes half of the processors, and the runtime then lets the heap grow
+// unchecked. The headroom is therefore larger if a container or service grants the memory.
 func collectorLimit(memory, granted, used int64) int64 {
 	return max(memory, used+used/16, min(used+used/3, granted/6*5))
 }

@@ -125,7 +125,7 @@ func (w *World) reserveDiskLoss(n *proc.Node) bool {
 	return true
 }
 
-// passDiskLoss records that the empty replacement stands for the node that lost its disk. It is no voter until it has joined.
+// passDiskLoss records that the empty replacement counts as the lost disk, because it cannot vote until it has joined.
 func (w *World) passDiskLoss(old, replacement *proc.Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
