@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"github.com/quorate/quorate/internal/base/tcp"
+	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
 // tlsConfig returns the TLS configuration for an address, or nil if the target does not use TLS.
@@ -50,11 +51,8 @@ func startTLS(ctx context.Context, conn net.Conn, cfg *tls.Config, address strin
 	if cfg == nil {
 		return conn, nil
 	}
-	cfg = cfg.Clone()
-	if cfg.ServerName == "" {
-		cfg.ServerName, _, _ = net.SplitHostPort(address)
-	}
-	secured := tls.Client(conn, cfg)
+	host, _, _ := net.SplitHostPort(address)
+	secured := tls.Client(conn, sslcontext.ForHost(cfg, host))
 	err := secured.HandshakeContext(ctx)
 	if err == nil {
 		return secured, nil

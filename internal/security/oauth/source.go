@@ -12,6 +12,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
 const (
@@ -94,10 +96,7 @@ func (s *Source) get(ctx context.Context, at string) (data []byte, err error) {
 		return nil, err
 	}
 	req.Header.Set("Accept", "application/json, application/jwk-set+json")
-	client := http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: s.TLS, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10},
-		CheckRedirect: s.checkRequest,
-	}
+	client := http.Client{Transport: transport{cmp.Or(s.TLS, new(tls.Config))}, CheckRedirect: s.checkRequest}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
@@ -110,6 +109,22 @@ func (s *Source) get(ctx context.Context, at string) (data []byte, err error) {
 		return nil, fmt.Errorf("the response is larger than %d bytes", maxDocument)
 	}
 	return data, err
+}
+
+// A transport opens one connection for each request, and verifies the issuer's host name as Java does.
+type transport struct{ tls *tls.Config }
+
+// RoundTrip implements http.RoundTripper.
+func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	proxy, err := http.ProxyFromEnvironment(req)
+	if err != nil {
+		return nil, err
+	}
+	cfg := t.tls
+	if proxy == nil || proxy.Scheme != "https" { // net/http would expect the issuer's name in the proxy's certificate too
+		cfg = sslcontext.ForHost(cfg, req.URL.Hostname())
+	}
+	return (&http.Transport{Proxy: http.ProxyURL(proxy), TLSClientConfig: cfg, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}).RoundTrip(req)
 }
 
 // checkRequest limits the number of redirects. If the configured URL uses https, it also rejects a

@@ -50,10 +50,10 @@ func (c *Client) Apply(cfg *tls.Config) error {
 	if err != nil || !c.AnyHost && m.revoked == nil {
 		return err
 	}
-	anyHost, roots := c.AnyHost, cfg.RootCAs
+	anyHost := c.AnyHost
 	cfg.InsecureSkipVerify = cfg.InsecureSkipVerify || anyHost // VerifyConnection verifies the chain instead
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
-		chains, err := serverChains(s, roots, anyHost)
+		chains, err := serverChains(s, cfg, anyHost)
 		for _, chain := range chains {
 			err = cmp.Or(err, m.revoked.checkKnown(chain, time.Now()))
 		}
@@ -76,7 +76,7 @@ func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
 	}
 	verify, anyHost := cfg.VerifyConnection, c.AnyHost
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
-		chains, err := serverChains(s, cfg.RootCAs, anyHost)
+		chains, err := serverChains(s, cfg, anyHost)
 		if verify != nil {
 			err = cmp.Or(err, verify(s))
 		}
@@ -105,20 +105,23 @@ func (w *watchedConn) Close() error {
 }
 
 // serverChains returns the verified chains of a broker's certificate.
-func serverChains(s tls.ConnectionState, roots *x509.CertPool, anyHost bool) ([][]*x509.Certificate, error) {
+func serverChains(s tls.ConnectionState, cfg *tls.Config, anyHost bool) ([][]*x509.Certificate, error) {
 	if anyHost {
-		return verifyIssuer(s.PeerCertificates, roots)
+		return verifyIssuer(s.PeerCertificates, cfg)
 	}
 	return s.VerifiedChains, nil
 }
 
-// verifyIssuer verifies a broker's certificate chain without checking the host name.
-func verifyIssuer(chain []*x509.Certificate, roots *x509.CertPool) ([][]*x509.Certificate, error) {
-	others := x509.NewCertPool()
+// verifyIssuer verifies a server's certificate chain with the CAs and the clock of cfg. It does not check the host name.
+func verifyIssuer(chain []*x509.Certificate, cfg *tls.Config) ([][]*x509.Certificate, error) {
+	options := x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {
-		others.AddCert(c)
+		options.Intermediates.AddCert(c)
 	}
-	return chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: others})
+	if cfg.Time != nil {
+		options.CurrentTime = cfg.Time()
+	}
+	return chain[0].Verify(options)
 }
 
 // JavaPrefix is the prefix of the Java system properties that configure the key store and the trust
