@@ -56,12 +56,7 @@ var growthCases = slices.Concat(
 // growthExceptions has the reasons why some cases may exceed maxGrowth.
 var growthExceptions = map[string]string{
 	"consumers/deliver, by selectors on the queue/STOMP": "each selector tests each message",
-	"jobs/deliver, by due jobs/STOMP":                    pointReads,
-	"backlog/move, by pending messages/API":              pointReads,
-	"backlog/restore from the bin, by messages/API":      pointReads,
 }
-
-const pointReads = "each message needs its own read from the index, which is slower in a larger index"
 
 // through returns one case for each protocol.
 func through(name string, size int, s func(*node, protocol, int) work, protocols ...protocol) (all []growthCase) {

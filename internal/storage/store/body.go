@@ -119,7 +119,7 @@ func (s *Store) indexedBody(ix *index, q QueueID, st *Stored) ([]byte, error) {
 	if rec.shared {
 		return s.sharedBody(ix, rec.body, rec.size)
 	}
-	b, err := s.readBody(ix, func() []byte { return appendPosKey(nil, q, inBodies, st.Pos) }, func() ([]byte, error) { return s.ownBody(ix, q, st.Pos) })
+	b, err := s.readBody(ix, func() []byte { return appendPosKey(nil, q, inBodies, st.Pos) }, func() ([]byte, error) { return ix.ownBody(q, st.Pos) })
 	if err == nil && len(b) != int(rec.size) {
 		err = fmt.Errorf("%w: body of %d bytes, %d expected", ErrCorrupt, len(b), rec.size)
 	}

@@ -16,12 +16,12 @@ func (ix *index) chunk(id bodyID, n uint32) ([]byte, error) {
 	return ix.body(appendChunkKey(nil, id, n))
 }
 
-// body reads an unshared body or a chunk from a retained segment or from Pebble.
+// body reads an unshared body or a chunk from a retained segment or from Pebble. The caller must not modify it.
 func (ix *index) body(key []byte) ([]byte, error) {
 	if b, err := ix.retainedBody(key); b != nil || err != nil {
 		return b, err
 	}
-	return ix.get(key)
+	return ix.bodies.get(ix, key)
 }
 
 // visitBody calls f with an unshared body or a chunk. A body that is not retained is read from r. f

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// entryCache caches index entries near those that Apply has requested. A backlog is drained
+// entryCache caches index entries and jobs near those that Apply has requested. A backlog is drained
 // sequentially, and reading a block of entries costs little more than seeking to one. The cache is
 // valid until the next generation is flushed.
 type entryCache struct {
@@ -15,6 +15,25 @@ type entryCache struct {
 	epoch  uint64
 	blocks map[blockKey]*block
 	order  []blockKey // in the order read, oldest first
+	jobs   *readAhead
+}
+
+// renew empties the cache if the index has changed. epoch is the current epoch of ix.
+func (c *entryCache) renew(ix *index, epoch uint64) {
+	if c.ix != ix || c.epoch != epoch {
+		*c = entryCache{ix: ix, epoch: epoch, blocks: make(map[blockKey]*block, maxBlocks), order: c.order[:0], jobs: new(readAhead)}
+	}
+}
+
+// jobAt returns the job at p, or pebble.ErrNotFound.
+func (c *entryCache) jobAt(ix *index, epoch uint64, p JobPos) (*Job, error) {
+	c.renew(ix, epoch)
+	v, err := c.jobs.get(ix, appendJobPosKey(nil, p))
+	if err != nil {
+		return nil, err
+	}
+	j, err := decodeJob(p, v)
+	return &j, err
 }
 
 // Blocks start at multiples of blockEntries, so that consumers at different positions of a lane do
@@ -37,12 +56,9 @@ type block struct {
 	found [blockEntries]messageInfo
 }
 
-// at returns the index's entry at p, with missing set if there is none. epoch is the current epoch
-// of ix.
+// at returns the index's entry at p, with missing set if there is none.
 func (c *entryCache) at(ix *index, epoch uint64, q QueueID, p Pos) (messageInfo, error) {
-	if c.ix != ix || c.epoch != epoch || c.blocks == nil {
-		*c = entryCache{ix: ix, epoch: epoch, blocks: make(map[blockKey]*block, maxBlocks), order: c.order[:0]}
-	}
+	c.renew(ix, epoch)
 	k := blockKey{q, p.Lane, p.Seq / blockEntries}
 	b := c.blocks[k]
 	if b == nil {

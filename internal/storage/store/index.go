@@ -35,6 +35,7 @@ type index struct {
 	tableSize   uint64                // approximate maximum size of such a table
 	db          *database
 	retained    retainedLog
+	bodies      readAhead // never stale, because an index never reuses the key of a body
 	catalog     catalog
 	damage      damageList
 	hasHoles    bool // see markHoles; only the writer uses it

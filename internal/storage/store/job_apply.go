@@ -126,7 +126,7 @@ func (s *Store) endJob(j *Job) {
 func (s *Store) prefetchJob(o *op) error {
 	s.mu.RLock()
 	_, known := s.overlayJob(o.job)
-	ix := s.mu.ix
+	ix, epoch := s.mu.ix, s.mu.epoch
 	none := o.job > s.mu.lastJob
 	s.mu.RUnlock()
 	p := JobPos{o.due, o.job}
@@ -136,7 +136,7 @@ func (s *Store) prefetchJob(o *op) error {
 	var j *Job
 	var err error
 	if o.due != 0 {
-		j, err = ix.jobAt(p)
+		j, err = s.scratch.entryCache.jobAt(ix, epoch, p)
 	} else {
 		j, err = ix.job(o.job)
 	}
@@ -164,17 +164,9 @@ func (ix *index) job(id JobID) (*Job, error) {
 		return nil, err
 	}
 	p := JobPos{due, id}
-	j, err := ix.jobAt(p)
-	if errors.Is(err, pebble.ErrNotFound) {
-		err = fmt.Errorf("%w: job %s: %w", ErrCorrupt, p, err)
-	}
-	return j, err
-}
-
-// jobAt reads the job at p. It returns pebble.ErrNotFound if there is none.
-func (ix *index) jobAt(p JobPos) (*Job, error) {
-	v, err := ix.get(appendJobPosKey(nil, p))
-	if err != nil {
+	if v, err = ix.get(appendJobPosKey(nil, p)); errors.Is(err, pebble.ErrNotFound) {
+		return nil, fmt.Errorf("%w: job %s: %w", ErrCorrupt, p, err)
+	} else if err != nil {
 		return nil, err
 	}
 	j, err := decodeJob(p, v)

@@ -50,8 +50,8 @@ func (s keySpan) contains(key []byte) bool {
 	return bytes.Compare(s.lo, key) <= 0 && bytes.Compare(key, s.hi) <= 0
 }
 
-// keyGroup returns the prefix that a body key has in common with the other keys of its lane, or
-// with all chunks of shared bodies.
+// keyGroup returns the prefix that the key of an unshared body has in common with the other keys of its lane, and
+// any other key with the keys of its kind.
 func keyGroup(key []byte) []byte {
 	if key[0] == inBodies {
 		return key[:min(len(key), posKeyLen-8)]

@@ -68,7 +68,6 @@ type Store struct {
 	retired  chan struct{} // guarded by mu; closed and recreated when mu.closing becomes nil
 	replaced chan struct{} // guarded by mu; closed and recreated when Restore replaces the state
 	logCache logCache
-	runs     bodyRuns
 	sizes    sizeEstimator
 
 	restoring sync.Mutex     // held while an index is prepared or installed; acquired before applying
@@ -191,7 +190,6 @@ func (s *Store) setIndexLocked(ix *index, st state) {
 	s.mu.epoch++
 	s.mu.overcount = 0
 	s.logCache.clear()
-	s.runs.clear()
 }
 
 // SetLog sets the store's log. It must be called before Propose and before the first Apply.

@@ -41,14 +41,55 @@ func TestBodyRuns(t *testing.T) {
 		read(seq)
 		read(n + 1 - seq)
 	}
+	runs := s.mu.ix.bodies.runs
 	held := 0
-	for _, run := range s.runs.runs {
-		for _, b := range run.bodies {
+	for _, run := range runs {
+		for _, b := range run.values {
 			held += len(b)
 		}
 	}
-	if len(s.runs.runs) > maxRuns || held > maxRuns*runBytes {
-		t.Errorf("%d runs with %d bytes are cached", len(s.runs.runs), held)
+	if len(runs) > maxRuns || held > maxRuns*runBytes {
+		t.Errorf("%d runs with %d bytes are cached", len(runs), held)
+	}
+}
+
+// TestReadAheadFollowsUse checks that readers in key order seek rarely, also in turns, and that a reader that jumps reads
+// few values in vain.
+func TestReadAheadFollowsUse(t *testing.T) {
+	t.Parallel()
+	s, _, q := newRig(t, vfs.NewMem(), Options{})
+	const n = 2000
+	b := &Batch{}
+	for range n {
+		b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: []byte("h"), Body: []byte("body")})
+	}
+	propose(t, s, b)
+	cost := func(order func(i int) int) (seeks, values int) {
+		var a readAhead
+		if _, err := s.atState(func(ix *index, _ metaRecord) error {
+			var newest *run
+			for i := range n {
+				if _, err := a.get(ix, appendPosKey(nil, q, inBodies, Pos{0, Seq(1 + order(i))})); err != nil {
+					return err
+				}
+				if r := a.runs[len(a.runs)-1]; r != newest {
+					newest, seeks, values = r, seeks+1, values+1+len(r.values)
+				}
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		return seeks, values
+	}
+	if seeks, _ := cost(func(i int) int { return i }); seeks > n/40 {
+		t.Errorf("one reader needs %d seeks for %d bodies", seeks, n)
+	}
+	if seeks, _ := cost(func(i int) int { return i%4*n/4 + i/4 }); seeks > n/20 {
+		t.Errorf("four readers need %d seeks for %d bodies", seeks, n)
+	}
+	if _, values := cost(func(i int) int { return i * 733 % n }); values > 3*n {
+		t.Errorf("a reader that jumps reads %d values for %d bodies", values, n)
 	}
 }
 
