@@ -145,16 +145,15 @@ const ReserveDivisor = 16
 // The memory of one object without its names and selectors, in bytes. The figures come from heap
 // profiles of `make suite NAME=limits`.
 const (
-	ConnectionBytes    = 16 << 10
-	RelayedBytes       = 4 << 10 // the master's part of a connection whose socket an edge holds
-	QueueBytes         = 2176
-	TopicBytes         = 640
-	DurableBytes       = 1600
-	ConsumerBytes      = 1024
-	TopicConsumerBytes = 2304 // includes the queue of its pending messages
-	ProducerBytes      = 448
-	MatchBytes         = 320 // per queue that a wildcard matches, or per TopicsPerMatch matched topics
-	RetainedBytes      = 160
+	ConnectionBytes = 16 << 10
+	RelayedBytes    = 4 << 10 // the master's part of a connection whose socket an edge holds
+	QueueBytes      = 2176
+	TopicBytes      = 640
+	DurableBytes    = 1600
+	ConsumerBytes   = 2688 // includes the state machine of its queue, or of its pending topic messages
+	ProducerBytes   = 448
+	MatchBytes      = 320 // per queue that a wildcard matches, or per TopicsPerMatch matched topics
+	RetainedBytes   = 160
 )
 
 // objectBytes returns the default of Quotas.ObjectBytes. For each limit that is configured above
@@ -168,7 +167,7 @@ func (q *Quotas) objectBytes(memory int64) int64 {
 	}{
 		{q.Destinations, Destinations, QueueBytes},
 		{q.Durables, Durables, DurableBytes + TopicBytes},
-		{q.Consumers, Consumers, TopicConsumerBytes + TopicBytes},
+		{q.Consumers, Consumers, ConsumerBytes + TopicBytes},
 		{q.Producers, Producers, ProducerBytes},
 		{q.WildcardMatches, WildcardMatches, MatchBytes},
 	} {

@@ -50,11 +50,7 @@ func producerCharge(id string, to message.Destination) charge {
 func (c *localConn) chargeConsumer(spec *broker.Spec, all []message.Destination, virtual virtualTopics, selectors, texts int) (charge, error) {
 	const op = "subscribe"
 	rs := &c.master.registry.resources
-	object := limits.ConsumerBytes
-	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
-		object = limits.TopicConsumerBytes
-	}
-	want := chargeFor(resConsumer, c.account(resConsumer), object, len(spec.Destination.Name)+len(spec.ID)+len(spec.Via)+len(spec.Remotes)+len(spec.DurableName)+len(spec.Group), selectors)
+	want := chargeFor(resConsumer, c.account(resConsumer), limits.ConsumerBytes, len(spec.Destination.Name)+len(spec.ID)+len(spec.Via)+len(spec.Remotes)+len(spec.DurableName)+len(spec.Group), selectors)
 	want.bytes = max(want.bytes, int32(texts))
 	if c.relayed() || strings.ContainsAny(spec.Destination.Name, "*>") { // the other consumers of a direct connection share one string
 		want.bytes += int32(len(spec.Queues))

@@ -129,7 +129,8 @@ func TestReplyToStatisticsNameNeedsAdminPermission(t *testing.T) {
 // After an upgrade, or after broker.memory was lowered, the stored queues alone may exceed the
 // memory limit. Clients can still use these queues.
 func TestStoredQueuesAreUsableAtTheMemoryLimit(t *testing.T) {
-	const queues = 20
+	const reserve = limits.ProducerBytes + limits.ConsumerBytes*5/2
+	const queues = reserve * limits.ReserveDivisor / limits.QueueBytes
 	quotas := &limits.Quotas{}
 	r := newRig(t, func(c *Config) { c.Limits.Quotas = quotas })
 	a := r.connect("a")
