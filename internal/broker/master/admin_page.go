@@ -12,14 +12,32 @@ import (
 // A catalog keeps objects in the order in which operators list them, so that a page costs only its own items.
 // It is safe for concurrent use, and takes no other lock.
 type catalog[T ordered.Element[T]] struct {
-	mu   sync.Mutex
-	list ordered.List[T]
+	mu     sync.Mutex
+	list   ordered.List[T]
+	loaded []T // not nil during load
+}
+
+// load speeds up the filling of a new catalog. Until the caller calls done, it may only add objects. done leaves the
+// sorting to a goroutine of wg, for which the users of the catalog wait.
+func (c *catalog[T]) load(wg *sync.WaitGroup) (done func()) {
+	c.loaded = []T{}
+	return func() {
+		c.mu.Lock()
+		wg.Go(func() {
+			defer c.mu.Unlock()
+			c.list, c.loaded = *ordered.New(c.loaded), nil
+		})
+	}
 }
 
 func (c *catalog[T]) add(v T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.list.Add(v)
+	if c.loaded != nil {
+		c.loaded = append(c.loaded, v)
+	} else {
+		c.list.Add(v)
+	}
 }
 
 func (c *catalog[T]) remove(v T) {

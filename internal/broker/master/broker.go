@@ -258,6 +258,7 @@ type Writer interface {
 type Directory interface {
 	Queues() []store.QueueInfo
 	Queue(id store.QueueID) (store.QueueInfo, bool)
+	Lookup(kind store.Kind, name string) (store.QueueInfo, bool)
 	InBin() []store.QueueInfo
 	Discarded(id store.QueueID) (store.QueueInfo, bool)
 }

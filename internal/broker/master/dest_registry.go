@@ -86,6 +86,10 @@ func (reg *registry) load() {
 	defer reg.durables.Load()() // no client is served until load returns, so its time adds to each failover
 	defer reg.queueNames.Load()()
 	defer reg.topicNames.Load()()
+	defer reg.listed.durables.load(&ms.wg)()
+	defer reg.listed.queues.load(&ms.wg)()
+	defer reg.listed.topics.load(&ms.wg)()
+	ms.retained.readStored()
 	for _, q := range stored {
 		switch q.Kind {
 		case store.KindQueue:
@@ -97,11 +101,7 @@ func (reg *registry) load() {
 			b.charge = reg.resources.force(destinationCharge("", b.dest))
 			reg.indexQueue(b)
 		case store.KindSubscription:
-			if q.Subscription != nil && *q.Subscription == retainedSubscription {
-				ms.retained.attach(q.ID)
-				continue
-			}
-			if !isHandoverQueue(&q) {
+			if !isRetainedQueue(&q) && !isHandoverQueue(&q) {
 				reg.addDurable(q.ID, q.Name, q.Subscription, charge{}).recoverFrom(q)
 			}
 		}
@@ -112,6 +112,12 @@ func (reg *registry) load() {
 	for _, b := range reg.subs {
 		b.inheritStall(reg.queues)
 	}
+}
+
+// internalQueue returns the queue of one of the master's own subscriptions, if the store has it.
+func (ms *master) internalQueue(sub store.Subscription) (store.QueueInfo, bool) {
+	q, _ := ms.cfg.Store.Lookup(store.KindSubscription, subscriptionName(subscriber{sub.Client, sub.Name}))
+	return q, q.Subscription != nil && *q.Subscription == sub
 }
 
 func (reg *registry) shardOf(name string) *shard {

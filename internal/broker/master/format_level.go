@@ -62,21 +62,20 @@ func (u *formatUpgrade) beganInPreviousTerm(q store.QueueID) bool {
 // need disk space and outlast a term, so it runs in the background of each master.
 func (u *formatUpgrade) finishJobRestore() {
 	ms := u.master
-	for _, q := range ms.cfg.Store.Queues() {
-		if q.Kind != store.KindQueue || q.Name != removedJobs {
-			continue
+	for {
+		q, _ := ms.cfg.Store.Lookup(store.KindQueue, removedJobs)
+		if q.Depth == 0 {
+			return
 		}
-		for exists := true; exists && q.Depth > 0; q, exists = ms.cfg.Store.Queue(q.ID) {
-			_, err := ms.bin.restoreJobs(ms.ctx, "restore from the bin", &q)
-			if err == nil {
-				return
-			}
-			if ms.host.ShouldLog("restored jobs") {
-				ms.logFailure(err, "Cannot schedule the messages that were restored from the bin yet")
-			}
-			if timing.Sleep(ms.ctx, binPeriod) != nil {
-				return
-			}
+		_, err := ms.bin.restoreJobs(ms.ctx, "restore from the bin", &q)
+		if err == nil {
+			return
+		}
+		if ms.host.ShouldLog("restored jobs") {
+			ms.logFailure(err, "Cannot schedule the messages that were restored from the bin yet")
+		}
+		if timing.Sleep(ms.ctx, binPeriod) != nil {
+			return
 		}
 	}
 }

@@ -18,14 +18,13 @@ const handoverDiscarded = "Discarding the non-persistent messages that an earlie
 // cannot be used is logged and dropped. An error means that the deletion has failed.
 func (h *handoverProgress) importState() error {
 	ms := h.master
-	queues := ms.cfg.Store.Queues()
-	i := slices.IndexFunc(queues, func(q store.QueueInfo) bool { return isHandoverQueue(&q) })
-	if i < 0 {
+	q, ok := ms.internalQueue(handoverSubscription)
+	if !ok {
 		return nil
 	}
-	record, unusable := h.read(&queues[i])
+	record, unusable := h.read(&q)
 	var b store.Batch
-	b.DeleteQueue(queues[i].ID)
+	b.DeleteQueue(q.ID)
 	if err := ms.proposeBatch(&b).wait(ms.ctx); err != nil {
 		return err
 	}

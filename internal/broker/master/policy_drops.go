@@ -46,7 +46,7 @@ func (b *Broker) ReloadDrops(next policy.Set, hasBin bool) ([]string, error) {
 func StoredDrops(queues []store.QueueInfo, old, next policy.Set, hasBin bool) (lines []string) {
 	old, next = old.Indexed(), next.Indexed()
 	for _, q := range queues {
-		if s := q.Subscription; s != nil && (*s == retainedSubscription || isHandoverQueue(&q)) {
+		if isRetainedQueue(&q) || isHandoverQueue(&q) {
 			continue
 		}
 		d := storedDestination(&q)

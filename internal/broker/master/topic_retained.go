@@ -25,6 +25,10 @@ const retainedStoreName = "shelf"
 
 var retainedSubscription = store.Subscription{Name: retainedStoreName, Topic: "ActiveMQ.Shelf"}
 
+func isRetainedQueue(q *store.QueueInfo) bool {
+	return q.Subscription != nil && *q.Subscription == retainedSubscription
+}
+
 // maxRetained limits the topics that have a retained message, because each one takes memory on the
 // master.
 const maxRetained = 250_000
@@ -34,6 +38,8 @@ type retainedStore struct {
 	master *master
 	loaded chan struct{} // closed when the records of earlier masters are loaded
 	failed chan struct{} // closed when a read of those records has failed
+
+	reading sync.WaitGroup // see readStored
 
 	state     queueState
 	selectors selectorCache
@@ -99,16 +105,22 @@ func (ret *retainedStore) attach(id store.QueueID) *mailbox {
 	return box
 }
 
-// load reads the records that earlier masters have stored.
+// readStored begins to read the records that earlier masters have stored, while the registry loads the subscriptions.
+func (ret *retainedStore) readStored() {
+	if q, ok := ret.master.internalQueue(retainedSubscription); ok {
+		ret.attach(q.ID)
+		ret.reading.Go(ret.loadRecords)
+	}
+}
+
+// load completes the work of readStored.
 func (ret *retainedStore) load() {
 	defer close(ret.loaded)
 	ret.master.wg.Go(ret.state.run)
 	ret.master.wg.Go(ret.selectors.run)
 	ret.master.wg.Go(ret.pruneDelays)
 	ret.master.wg.Go(ret.master.branches.pruneEnded)
-	if ret.box != nil {
-		ret.loadRecords()
-	}
+	ret.reading.Wait()
 	if err := ret.reviseSessions(); err != nil {
 		ret.master.logFailure(err, "Cannot adapt the MQTT sessions to the restored store")
 	}
@@ -343,7 +355,7 @@ func (ret *retainedStore) retain(e *retainedEntry, obsolete []store.Pos) []store
 			continue
 		}
 		ret.topics[name] = e
-		ret.names.Add(name, 0, struct{}{}) // also if it exists, so that the index shares the string of e
+		ret.names.Add(name, 0, struct{}{}) // replaces an existing name, so that the index shares the string of e
 		e.names++
 		if old != nil {
 			ret.older[name]++
