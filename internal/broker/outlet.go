@@ -15,7 +15,7 @@ type Outlet interface {
 }
 
 // MaxUnwritten limits the bytes of deliveries that are not yet written to a connection. It bounds
-// the memory of a client that does not read, whatever its prefetch. The limit is lower while all connections
+// the memory of a client that does not read, at any prefetch. The limit is lower while all connections
 // together exceed limits.UnwrittenMemory.
 const MaxUnwritten = 1 << 20
 

@@ -203,7 +203,7 @@ func (b *Budget) grant(c *claim) bool {
 	return true
 }
 
-// pause moves a delivery from the overdraft to limits.PausedMemory, and reports whether there was room.
+// pause moves a delivery from the overdraft to limits.PausedMemory, and reports whether it fits.
 func (b *Budget) pause(c *claim) bool {
 	if c.stage != Deliver || int64(b.paused+c.wanted) > b.Of(limits.PausedMemory) {
 		return false

@@ -48,7 +48,8 @@ type backfill struct {
 // mayRecover reports whether a new durable subscription may be owed earlier messages. It does not block.
 func (s *subscription) mayRecover() bool {
 	rules := s.conn.master.rules()
-	return s.spec.Backfill || s.mayWantRetained() || rules.recovers && s.spec.Retroactive || rules.alwaysRecovers
+	retroactive := rules.alwaysRecovers || rules.recovers && s.spec.Retroactive
+	return s.spec.Backfill || s.mayWantRetained() || retroactive
 }
 
 func newBackfill(s *subscription) *backfill {

@@ -135,8 +135,11 @@ func (w pullWaiter) Compare(o pullWaiter) int {
 
 // unsatisfied reports whether the consumer still waits for a message of the request. The shard calls it.
 func (w pullWaiter) unsatisfied() bool {
+	if !w.current() {
+		return false
+	}
 	m, c := w.source.box.machine, w.source.consumer
-	return w.current() && (m == nil || c.Gone() || m.Flowing(c) > 0)
+	return m == nil || c.Gone() || m.Flowing(c) > 0
 }
 
 // awaitPull makes p the request of the source. The shard calls it.

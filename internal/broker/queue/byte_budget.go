@@ -143,7 +143,7 @@ func (r *ByteBudget) Wait() (end func()) {
 	return func() { r.waits.Add(-1) }
 }
 
-// Close makes r count as full from now on, whatever Pause sets. Its bytes leave its ByteTotal.
+// Close makes r count as full from now on, regardless of Pause. Its bytes leave its ByteTotal.
 func (r *ByteBudget) Close() {
 	if !r.closed.Swap(true) {
 		r.count(math.MinInt64 / 2)
@@ -155,10 +155,9 @@ func (r *ByteBudget) Full() bool {
 	if r == nil {
 		return false
 	}
-	if stopped := r.paused.Load() || r.closed.Load(); stopped || r.full.Load() || r.waits.Load() > 0 {
-		return true
-	}
-	return r.shared != nil && r.shared.full.Load()
+	held := r.paused.Load() || r.closed.Load() || r.waits.Load() > 0
+	totalFull := r.shared != nil && r.shared.full.Load()
+	return held || r.full.Load() || totalFull
 }
 
 // Wake resumes deliveries to c after its byte budget was full.

@@ -441,7 +441,8 @@ func (m *Machine) reloadParked(c *Consumer, next *Entry) {
 		for _, g := range c.parked {
 			if round < len(g.parked) {
 				more = true
-				if e := g.parked[round]; e != next && e.state == Parked && m.needsReload(e) && !want.full() {
+				e := g.parked[round]
+				if evicted := e.state == Parked && m.needsReload(e); evicted && e != next && !want.full() {
 					want.add(e)
 				}
 			}

@@ -40,7 +40,8 @@ func (m *Machine) demand(n int) int {
 // deliversAtOnce reports whether the next Dispatch will probably deliver e, which is arriving.
 func (m *Machine) deliversAtOnce(e *Entry) bool {
 	v := m.plain
-	if v == nil || m.paused || m.halted || m.receiver(v) == nil {
+	stopped := m.paused || m.halted
+	if stopped || v == nil || m.receiver(v) == nil {
 		return false
 	}
 	return m.ready == 0 || m.ready < v.credit() && m.ready*e.Size < demandBytes
@@ -69,10 +70,12 @@ func (m *Machine) stillWanted(v *view) func() bool {
 // keepsLoans reports whether the members of v keep the credit that their pools have lent, because their next message
 // is about to be read. Each credit would otherwise visit all queues of a pool, and make all of them read.
 func (m *Machine) keepsLoans(v *view) bool {
-	if v != m.plain || m.halted || m.readFailed || m.readsAhead() {
+	cannotRead := m.halted || m.readFailed
+	if v != m.plain || cannotRead || m.readsAhead() {
 		return false
 	}
-	return m.postpones(v) || v.wantsMore && !v.noCredit && m.Backlogged()
+	asksForPage := v.wantsMore && !v.noCredit
+	return m.postpones(v) || asksForPage && m.Backlogged()
 }
 
 // evictUndelivered evicts the messages beyond the limits that a Dispatch has left, unless they wait for the caller.
