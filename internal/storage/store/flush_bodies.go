@@ -2,8 +2,10 @@ package store
 
 import (
 	"bytes"
-	"errors"
+	"cmp"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 )
 
@@ -11,21 +13,21 @@ import (
 // referenced at the end of the generation. It also adjusts the overcount (see Store.mu.overcount)
 // for the bodies whose number of references has changed.
 func (f *flush) findLiveShared() error {
-	for id, b := range f.sl.gen.shared {
+	return f.ix.refsOf(maps.Keys(f.sl.gen.shared), func(id bodyID, stored iter.Seq[ref]) error {
+		b := f.sl.gen.shared[id]
 		refs := make(map[ref]struct{})
 		if !b.isNew {
 			// A wide fan-out has many references. If more of them exist than the generation has changed,
 			// the body stays, and the rest need not be read.
-			if err := f.ix.refs(id, func(r ref) bool { refs[r] = struct{}{}; return len(refs) <= len(b.refs) }); err != nil {
-				return err
+			for r := range stored {
+				if refs[r] = struct{}{}; len(refs) > len(b.refs) {
+					f.live[id] = true
+					f.sl.overcount += int64(b.size) * int64(b.live)
+					return nil
+				}
 			}
 		}
 		before := len(refs)
-		if before > len(b.refs) {
-			f.live[id] = true
-			f.sl.overcount += int64(b.size) * int64(b.live)
-			continue
-		}
 		for _, c := range b.refs {
 			if c.add {
 				refs[c.ref] = struct{}{}
@@ -37,27 +39,38 @@ func (f *flush) findLiveShared() error {
 		if !b.isNew {
 			f.sl.overcount += int64(b.size) * int64(max(len(refs), 1)-max(before, 1))
 		}
-	}
-	return nil
-}
-
-// refs calls fn for each reference to a shared body, until fn returns false.
-func (ix *index) refs(id bodyID, fn func(ref) bool) error {
-	lo := appendRefPrefix(nil, id)
-	err := scan(ix.db, lo, after(lo), func(k, _ []byte) error {
-		_, r, ok := refOfKey(k)
-		if !ok {
-			return fmt.Errorf("%w: reference key %x", ErrCorrupt, k)
-		}
-		if !fn(r) {
-			return errStopScan
-		}
 		return nil
 	})
-	if errors.Is(err, errStopScan) {
-		return nil
+}
+
+// refsOf calls visit with the references to each of some shared bodies. It goes through the bodies in the order of their
+// keys, so that it reads each block once. If it returns an error, the references of the last body may have been incomplete.
+func (ix *index) refsOf(bodies iter.Seq[bodyID], visit func(bodyID, iter.Seq[ref]) error) error {
+	it, err := ix.db.NewIter(nil)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, id := range slices.SortedFunc(bodies, bodyID.compare) {
+		var unreadable error
+		err = visit(id, func(yield func(ref) bool) {
+			lo := appendRefPrefix(nil, id)
+			it.SetBounds(lo, after(lo))
+			for more := it.SeekGE(lo); more; more = it.Next() {
+				_, r, ok := refOfKey(it.Key())
+				if !ok {
+					unreadable = fmt.Errorf("%w: reference key %x", ErrCorrupt, it.Key())
+				}
+				if !ok || !yield(r) {
+					return
+				}
+			}
+			unreadable = it.Error()
+		})
+		if err = cmp.Or(unreadable, err); err != nil {
+			break
+		}
+	}
+	return cmp.Or(err, it.Close())
 }
 
 // sharedRefs writes the changes to references and deletes the bodies that lost their last

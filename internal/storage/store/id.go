@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -92,6 +93,10 @@ type QueueInfo struct {
 type bodyID struct {
 	index  wal.Index
 	offset uint32
+}
+
+func (id bodyID) compare(o bodyID) int {
+	return cmp.Or(cmp.Compare(id.index, o.index), cmp.Compare(id.offset, o.offset))
 }
 
 // An opaqueID identifies an upload or a staged transaction by the term in which it began and a

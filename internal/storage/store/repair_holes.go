@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -424,7 +426,7 @@ func (ix *index) eachHole(f func(key []byte, lost bool, owners []bodyOwner)) err
 			refs = append(refs, queueRef(home, p))
 		} else if isBodyKey(key) && bodyIDOf(key[1:]) != previous {
 			previous = bodyIDOf(key[1:])
-			err = ix.refs(previous, func(r ref) bool { refs = append(refs, r); return true })
+			err = ix.refsOf(slices.Values([]bodyID{previous}), func(_ bodyID, all iter.Seq[ref]) error { refs = slices.Collect(all); return nil })
 		}
 		var owners []bodyOwner
 		for _, r := range refs {

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -106,15 +108,13 @@ func (c *tombstoneCleaner) drop(id bodyID, r ref) {
 
 // bodies deletes the collected references, and the bodies that have no other reference.
 func (c *tombstoneCleaner) bodies() error {
-	for id, dead := range c.dropped {
-		held := false
-		err := c.ix.refs(id, func(r ref) bool {
-			_, removed := dead[r]
-			held = !removed
-			return removed
-		})
-		if err != nil {
-			return err
+	return c.ix.refsOf(maps.Keys(c.dropped), func(id bodyID, stored iter.Seq[ref]) error {
+		dead, held := c.dropped[id], false
+		for r := range stored {
+			if _, removed := dead[r]; !removed {
+				held = true
+				break
+			}
 		}
 		for r := range dead {
 			if err := c.b.Delete(appendRefKey(nil, id, r), nil); err != nil {
@@ -122,13 +122,11 @@ func (c *tombstoneCleaner) bodies() error {
 			}
 		}
 		c.overcount += int64(len(dead)) * int64(c.sizes[id])
-		if !held {
-			c.overcount -= int64(c.sizes[id])
-			lo := appendBodyID([]byte{keyChunk}, id)
-			if err := c.b.DeleteRange(lo, after(lo), nil); err != nil {
-				return err
-			}
+		if held {
+			return nil
 		}
-	}
-	return nil
+		c.overcount -= int64(c.sizes[id])
+		lo := appendBodyID([]byte{keyChunk}, id)
+		return c.b.DeleteRange(lo, after(lo), nil)
+	})
 }
