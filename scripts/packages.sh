@@ -19,6 +19,7 @@ table='
 simulation  test/sim/...
 sequential  internal/migrate internal/config/... internal/broker/queue internal/cluster/recovery internal/console/history
 sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire internal/codec/payload internal/codec/stomp
+sequential  internal/console/messagejson
 sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping internal/security/keystore
 virtual     internal/broker/... internal/storage/store internal/protocol/mqtt internal/protocol/amqp internal/storage/wal
 virtual     test/client

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -36,10 +37,10 @@ func startMaster(t *testing.T) (st *station.Station, run func(args ...string) st
 
 func TestListOfDeadLettersShowsOriginAndCause(t *testing.T) {
 	var out strings.Builder
-	cause := map[string]any{"dlqDeliveryFailureCause": "java.lang.Throwable: " + strings.Repeat("é", 61)}
+	cause := messagejson.Values{{Name: "dlqDeliveryFailureCause", Value: "java.lang.Throwable: " + strings.Repeat("é", 61)}}
 	err := printMessages(&out, []api.Message{
-		{ID: "1", Original: "queue://moved", Body: api.Body{Kind: "map"}},
-		{ID: "2", Original: "queue://orders", Properties: cause, Body: api.Body{Text: "text"}},
+		{ID: "1", Original: "queue://moved", Body: messagejson.Body{Kind: "map"}},
+		{ID: "2", Original: "queue://orders", Properties: cause, Body: messagejson.Body{Text: "text"}},
 	})
 	want := `MESSAGE SENT SIZE FAILED DELIVERIES CONSUMER BODY ORIGIN CAUSE 1 - 0 b 0 map 2 - 0 b 0 text queue://orders ` + strings.Repeat("é", 60) + "…"
 	if got := strings.Join(strings.Fields(out.String()), " "); err != nil || got != want {

@@ -2,18 +2,15 @@ package cli
 
 import (
 	"cmp"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -22,10 +19,11 @@ import (
 )
 
 func messageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "message", Short: "List, trace, send, move, copy, remove or retry messages"}
+	c := &cobra.Command{Use: "message", Short: "List, trace, export, send, move, copy, remove or retry messages"}
 	c.AddCommand(
 		messageListCommand(),
 		messageTraceCommand(),
+		messageExportCommand(),
 		messageSendCommand(),
 		messageOperation("move", "Move messages from a queue to another destination"),
 		messageOperation("copy", "Copy messages from a queue to another destination"),
@@ -41,8 +39,8 @@ func messageListCommand() *cobra.Command {
 		Use: "list QUEUE", Short: "List or search the messages of queues without consuming them", Args: cobra.ExactArgs(1),
 		Long: `Lists the messages of a queue in order, without consuming them. QUEUE can be a pattern with
 ActiveMQ's wildcards: 'orders.*' searches some queues, and '>' all of them. With --json, the
-output includes all headers, properties and bodies. The exit status is 1 if the list lacks a
-damaged message.`,
+output has the whole messages, which "message send --file" accepts. The exit status is 1 if the
+list lacks a damaged message.`,
 	}
 	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
 		name, err := nameOf("queue", args[0])
@@ -58,26 +56,35 @@ damaged message.`,
 // adds to its query.
 func listMessages(c *cobra.Command, route func(args []string, query url.Values) ([]string, error)) *cobra.Command {
 	l := listingOf(c)
-	selector := c.Flags().String("selector", "", "list only messages that match this selector, such as \"JMSPriority > 4\"")
-	correlation := c.Flags().String("correlation-id", "", "list only messages with this JMSCorrelationID")
-	text := c.Flags().String("text", "", "list only messages whose body contains this text")
+	filter := messageFilterOf(c, "list")
 	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		query := url.Values{"selector": {*selector}, "correlationId": {*correlation}, "text": {*text}}
+		query := filter()
+		if l.json {
+			query.Set("whole", "true")
+		}
 		path, err := route(args, query)
 		if err != nil {
 			return err
 		}
 		var found api.Messages
 		err = l.show(c, func() (_ any, _ func(io.Writer) error, err error) {
-			if found, err = l.messages(c, path, maps.Clone(query), *limit); err == nil && l.json {
-				l.completeBodies(c, path, query, found.Items)
-			}
+			found, err = l.messages(c, path, maps.Clone(query), *limit)
 			return found.Items, func(out io.Writer) error { return printMessages(out, found.Items) }, err
 		})
 		return cmp.Or(err, found.Damaged.Err())
 	}
 	return c
+}
+
+// messageFilterOf adds the flags that select messages to c. The result returns them as a query.
+func messageFilterOf(c *cobra.Command, verb string) func() url.Values {
+	selector := c.Flags().String("selector", "", verb+" only messages that match this selector, such as \"JMSPriority > 4\"")
+	correlation := c.Flags().String("correlation-id", "", verb+" only messages with this JMSCorrelationID")
+	text := c.Flags().String("text", "", verb+" only messages whose body contains this text")
+	return func() url.Values {
+		return url.Values{"selector": {*selector}, "correlationId": {*correlation}, "text": {*text}}
+	}
 }
 
 // messages fetches messages page by page. The argument most limits their number; 0 means no limit.
@@ -106,30 +113,6 @@ func (s *sockets) messages(c *cobra.Command, path []string, query url.Values, mo
 	}
 }
 
-// completeBodies fetches the bodies that a list has cut. A message that has left its queue keeps the cut body.
-func (s *sockets) completeBodies(c *cobra.Command, list []string, query url.Values, all []api.Message) {
-	subscription := url.Values{"client": query["client"], "name": query["name"]}
-	for i := range all {
-		m := &all[i]
-		if !m.Body.Cut {
-			continue
-		}
-		if query.Has("queues") {
-			list = []string{"queues", m.Queue, "messages"}
-		}
-		var whole api.Message
-		err := s.api(c.Context(), http.MethodGet, append(slices.Clip(list), m.Place), subscription, nil, &whole)
-		if err == nil && whole.ID != m.ID {
-			err = errors.New("the message has left its place")
-		}
-		if err != nil {
-			fmt.Fprintln(c.ErrOrStderr(), printable(fmt.Sprintf("quorate: the body of %s is cut: %v", m.ID, err)))
-			continue
-		}
-		m.Body = whole.Body
-	}
-}
-
 // noteTruncated prints to standard error that --count has cut a list short.
 func noteTruncated(c *cobra.Command, shown int) {
 	fmt.Fprintf(c.ErrOrStderr(), "quorate: the list stops after %d entries; --count 0 lists all\n", shown)
@@ -149,7 +132,7 @@ func printMessages(out io.Writer, all []api.Message) error {
 		if m.Queue != "" {
 			first = 0
 		}
-		cause, dead := m.Properties["dlqDeliveryFailureCause"].(string)
+		cause, dead := m.Properties.Get("dlqDeliveryFailureCause").(string)
 		if dead {
 			origin, end = m.Original, len(headings)
 		}
@@ -169,54 +152,6 @@ func shortText(text string) string {
 		return string(runes[:longest]) + "…"
 	}
 	return text
-}
-
-func messageSendCommand() *cobra.Command {
-	c := &cobra.Command{
-		Use: "send DESTINATION [TEXT]", Short: "Send one message", Args: cobra.RangeArgs(1, 2),
-		Long: "Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.\nIf TEXT is omitted, the body is read from standard input. A body that is not UTF-8 is sent as bytes.",
-	}
-	s := socketsOf(c)
-	properties := c.Flags().StringArray("property", nil, "message property as name=value; may be repeated")
-	correlation := c.Flags().String("correlation-id", "", "JMSCorrelationID of the message")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		kind, name, err := s.target(c.Context(), args[0])
-		if err != nil {
-			return err
-		}
-		if strings.HasPrefix(kind, "temp-") {
-			return usagef("%q is a %s: expected a queue or a topic", args[0], kind)
-		}
-		m := api.NewMessage{CorrelationID: *correlation, Properties: map[string]any{}}
-		for _, p := range *properties {
-			n, v, ok := strings.Cut(p, "=")
-			if !ok {
-				return usageError{fmt.Errorf("--property %s: expected name=value", p)}
-			}
-			if !utf8.ValidString(p) { // JSON would replace the invalid bytes
-				return usagef("--property %q: must be UTF-8", p)
-			}
-			m.Properties[n] = v
-		}
-		if len(args) > 1 {
-			m.Text = args[1]
-		} else {
-			raw, err := io.ReadAll(c.InOrStdin())
-			if err != nil {
-				return err
-			}
-			m.Text = string(raw)
-		}
-		if !utf8.ValidString(m.Text) { // JSON would replace the invalid bytes
-			m.Text, m.Base64 = "", base64.StdEncoding.EncodeToString([]byte(m.Text))
-		}
-		var sent api.Sent
-		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s", name, "messages"}, nil, m, &sent); err != nil {
-			return err
-		}
-		return printResult(c, "%s", sent.ID)
-	}
-	return c
 }
 
 // messageOperation returns the command for the operation named by do, such as "move". The command

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cli/amqtask"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/console/messagejson"
 )
 
 // TestTableEscapesControls prints a table with a destination name that contains control characters.
@@ -52,7 +53,7 @@ func TestBrowseEscapesControls(t *testing.T) {
 	env := taskEnv(&sockets{}, &b)
 	env.API = func(_ context.Context, _ string, _ []string, _ url.Values, _, out any) error {
 		if page, ok := out.(*api.Messages); ok {
-			page.Items = []api.Message{{Properties: map[string]any{"a\x1b[2J": "b\x1b[2J"}}}
+			page.Items = []api.Message{{Properties: messagejson.Values{{Name: "a\x1b[2J", Value: "b\x1b[2J"}}}}
 		}
 		return nil
 	}

@@ -18,6 +18,16 @@ import (
 // ErrNotRunning is returned when no node is listening on the management socket.
 var ErrNotRunning = errors.New("no node is running here")
 
+// A Refusal is a node's answer to a request that has failed.
+type Refusal struct {
+	Status int             `json:"-"` // of HTTP
+	Text   string          `json:"error"`
+	Done   json.RawMessage `json:"done"` // the result up to the failure, if there is one
+}
+
+// Error implements error.
+func (r *Refusal) Error() string { return r.Text }
+
 // Client sends requests to a node over its management socket.
 type Client struct {
 	path string
@@ -65,7 +75,8 @@ func (c *Client) Stop(ctx context.Context) error {
 }
 
 // Ask sends a request to the JSON API or to Jolokia over the socket. If in is not nil, it is sent
-// as the JSON body. The response is decoded into out.
+// as the JSON body, and a json.RawMessage is sent unchanged. The response is decoded into out.
+// If out is an *io.ReadCloser, it receives the body instead, which the caller must close.
 func (c *Client) Ask(ctx context.Context, method, path string, in, out any) error {
 	_, err := c.call(ctx, method, path, in, out)
 	return err
@@ -75,40 +86,60 @@ func (c *Client) Ask(ctx context.Context, method, path string, in, out any) erro
 // URL.
 func (c *Client) HTTP() *http.Client { return c.http }
 
-func (c *Client) call(ctx context.Context, method, path string, in, out any) (int, error) {
-	var body io.Reader
-	if in != nil {
-		raw, err := json.Marshal(in)
-		if err != nil {
-			return 0, err
+func (c *Client) send(ctx context.Context, method, path string, in any) (_ *http.Response, err error) {
+	raw, encoded := in.(json.RawMessage)
+	if in != nil && !encoded {
+		if raw, err = json.Marshal(in); err != nil {
+			return nil, err
 		}
-		body = bytes.NewReader(raw)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://node"+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, "http://node"+path, bytes.NewReader(raw))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	if in != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := c.http.Do(req)
 	if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {
-		return 0, fmt.Errorf("%s: %w", c.path, ErrNotRunning)
+		err = ErrNotRunning
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w", c.path, err)
+		return nil, fmt.Errorf("%s: %w", c.path, err)
 	}
-	defer resp.Body.Close()
+	return resp, nil
+}
+
+// receive returns the body of a response, or the Refusal in it.
+func (c *Client) receive(resp *http.Response) ([]byte, error) {
 	raw, err := io.ReadAll(resp.Body) // no size limit, because a list of 100,000 queues takes 20 MB
 	if err != nil {
-		return resp.StatusCode, fmt.Errorf("%s: %w", c.path, err)
+		return nil, fmt.Errorf("%s: %w", c.path, err)
 	}
-	var p errorResponse
-	if resp.StatusCode/100 != 2 && json.Unmarshal(raw, &p) == nil && p.Error != "" {
-		return resp.StatusCode, errors.New(p.Error)
+	refusal := &Refusal{Status: resp.StatusCode}
+	if resp.StatusCode/100 != 2 && json.Unmarshal(raw, refusal) == nil && refusal.Text != "" {
+		return nil, refusal
 	}
 	if resp.StatusCode == http.StatusNotFound && !json.Valid(raw) {
-		return resp.StatusCode, fmt.Errorf("%s: the node runs an earlier version that does not support this command: restart the node with this version, or use the binary that the node runs", c.path)
+		refusal.Text = c.path + ": the node runs an earlier version that does not support this command: restart the node with this version, or use the binary that the node runs"
+		return nil, refusal
+	}
+	return raw, nil
+}
+
+func (c *Client) call(ctx context.Context, method, path string, in, out any) (int, error) {
+	resp, err := c.send(ctx, method, path, in)
+	if err != nil {
+		return 0, err
+	}
+	if stream, ok := out.(*io.ReadCloser); ok && resp.StatusCode == http.StatusOK {
+		*stream = resp.Body
+		return resp.StatusCode, nil
+	}
+	defer resp.Body.Close()
+	raw, err := c.receive(resp)
+	if err != nil {
+		return resp.StatusCode, err
 	}
 	if out != nil {
 		d := json.NewDecoder(bytes.NewReader(raw))

@@ -81,19 +81,13 @@ func TestArbitraryPayloads(t *testing.T) {
 	seed.Each(t, 4, func(t *testing.T, n uint64) {
 		g := &generator{Rand: rand.New(rand.NewPCG(n, 0))}
 		node := solo.Start(t, master.Config{})
-		stompPort := stompClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, node.Broker, stomp.Options{}) }))
-		protocols := []protocol{
-			openwireClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, node.Broker, openwire.Options{}) })),
-			amqpClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = amqp.Serve(ctx, c, node.Broker, amqp.Options{}) })),
-			mqttClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = mqtt.Serve(ctx, c, node.Broker, mqtt.Options{}) })),
-			stompPort,
-		}
+		protocols, stompPort := serve(node)
 		for _, p := range protocols {
 			p.subscribe(t)
 		}
 		grouped := stompPort.compete(t)
 		failover := g.IntN(2) == 0 // the next master has only the stored data
-		all := sendSamples(t, g, protocols, failover)
+		all := sendSamples(t, g, protocols, failover, envelopes)
 		checkGroup(t, all, grouped)
 		if failover {
 			node.Failover()
@@ -104,19 +98,32 @@ func TestArbitraryPayloads(t *testing.T) {
 	})
 }
 
-// sendSamples sends each sample first in envelopes that must not be delivered, and then in
-// envelopes that must be.
-func sendSamples(t *testing.T, g *generator, protocols []protocol, persistent bool) map[string]sent {
+// serve starts a connector for each protocol.
+func serve(node *solo.Node) ([]protocol, stompClient) {
+	stompPort := stompClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, node.Broker, stomp.Options{}) }))
+	return []protocol{
+		openwireClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, node.Broker, openwire.Options{}) })),
+		amqpClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = amqp.Serve(ctx, c, node.Broker, amqp.Options{}) })),
+		mqttClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = mqtt.Serve(ctx, c, node.Broker, mqtt.Options{}) })),
+		stompPort,
+	}, stompPort
+}
+
+// envelopes has first those that must not be delivered, and then those that must be.
+var envelopes = []envelope{
+	{colour: "blue"}, {colour: "red", expired: true}, {colour: "red", delay: time.Hour},
+	{colour: "red", delay: time.Millisecond}, {colour: "red"},
+}
+
+// sendSamples sends each sample in each envelope.
+func sendSamples(t *testing.T, g *generator, protocols []protocol, persistent bool, envelopes []envelope) map[string]sent {
 	all := map[string]sent{}
 	for _, p := range protocols {
 		next := p.producer(t)
 		for i := range 4 {
 			g.large = 2
 			s := next(g)
-			for kind, e := range []envelope{
-				{colour: "blue"}, {colour: "red", expired: true}, {colour: "red", delay: time.Hour},
-				{colour: "red", delay: time.Millisecond}, {colour: "red"},
-			} {
+			for kind, e := range envelopes {
 				e.label, e.persistent = fmt.Sprintf("%s-%d-%d", p.name(), i, kind), persistent || g.IntN(2) == 0
 				s.send(e)
 				all[e.label] = sent{p, s, e}

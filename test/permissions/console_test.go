@@ -127,6 +127,8 @@ func TestRoleAppliesWithinPermissions(t *testing.T) {
 		{"POST", "/queues", `{"name":"public.a"}`, 204},
 		{"POST", "/queues/public.a/messages", `{"text":"x"}`, 200},
 		{"GET", "/queues/public.a/messages", "", 200},
+		{"POST", "/queues/shop.stock/batch", `[{"text":"x"}]`, 403},
+		{"GET", "/queues/shop.stock/tap", "", 403},
 		{"POST", "/queues/public.a/move", `{"all":true,"to":"queue://shop.stock"}`, 403},
 		{"POST", "/queues/public.a/copy", `{"all":true,"to":"queue://public.b,shop.stock"}`, 403},
 		{"POST", "/queues/public.a/move", `{"all":true,"to":"queue://public.new"}`, 403}, // it would create shop.created

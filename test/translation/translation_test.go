@@ -104,25 +104,38 @@ func record(t *testing.T) {
 // protocol.
 func exchange(t *testing.T, protocols []protocol, c sent, topic string, wait time.Duration) string {
 	t.Helper()
+	receive := subscribeAll(t, protocols, topic)
+	sendWith(t, protocols, c, topic)
+	return receive(wait)
+}
+
+// subscribeAll subscribes with each protocol. The result formats the next message of each subscriber.
+func subscribeAll(t *testing.T, protocols []protocol, topic string) func(time.Duration) string {
 	next := make([]func(time.Duration) string, len(protocols))
 	for i, p := range protocols {
 		next[i] = p.subscribe(t, topic)
 	}
+	return func(wait time.Duration) string {
+		var all strings.Builder
+		for i, p := range protocols {
+			all.WriteString(p.name() + "\n" + strings.ReplaceAll(next[i](wait), topic, "T"))
+		}
+		return all.String()
+	}
+}
+
+func sendWith(t *testing.T, protocols []protocol, c sent, topic string) {
 	for _, p := range protocols {
 		if p.name() == c.from {
 			p.send(t, topic, c.message)
 		}
 	}
-	var all strings.Builder
-	for i, p := range protocols {
-		all.WriteString(p.name() + "\n" + strings.ReplaceAll(next[i](wait), topic, "T"))
-	}
-	return all.String()
 }
 
 // serve starts a broker with connectors for all protocols.
-func serve(t *testing.T) []protocol {
-	n := solo.Start(t, master.Config{})
+func serve(t *testing.T) []protocol { return connectors(solo.Start(t, master.Config{})) }
+
+func connectors(n *solo.Node) []protocol {
 	return []protocol{
 		openwire(n.Serve(func(ctx context.Context, conn net.Conn) {
 			_ = openwireserver.Serve(ctx, conn, n.Broker, openwireserver.Options{})

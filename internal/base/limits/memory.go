@@ -49,6 +49,7 @@ var (
 	SelectorMemory    = Share{"cached selectors", 32 << 20, shrinks, ""}
 	WillMemory        = Share{"delayed wills", 32 << 20, shrinks, ""}
 	ChartMemory       = Share{"history of queues for the console", 23 << 20, shrinks, ""}
+	TapMemory         = Share{"messages that taps have not yet printed", 64 << 20, shrinks, ""}
 	AdvisoryMemory    = Share{"forwarded advisories that wait for space", 8 << 20, shrinks, ""}
 	PermissionMemory  = Share{"cached permissions", 4 << 20, fixed, ""}
 	AppendMemory      = Share{"unsent log entries, for each other node", 64 << 20, shrinks, ""}
@@ -81,7 +82,7 @@ var Buffers = []Share{
 var Ceilings = []Share{
 	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
 	StateMemory, UnwrittenMemory, PausedMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
-	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
+	TapMemory, AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
 
 // Of returns the share in bytes for a node with the given broker.memory. 0 means BaseMemory. The

@@ -3,12 +3,9 @@ package master
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -184,84 +181,6 @@ func (c *localConn) await(ctx context.Context, request func(done func(error)) er
 	}
 }
 
-// Post sends a message on an internal connection, and returns when the message is confirmed. It
-// returns the message's ID, which it generates if m has none. Only a Scope checks permissions. With
-// Config.UserIDs, the message names the user of WithUser as its sender.
-func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err error) {
-	ms := b.current()
-	if ms == nil {
-		return "", &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "this node is not the master"}
-	}
-	c := ms.internalConn("")
-	defer c.Close()
-	operator, _ := ctx.Value(operatorKey{}).(string)
-	c.scheduledBy = byOperator + operator
-	if user := scopeOf(ctx); user != nil {
-		c.Principal.Store(user.Principal.Load())
-	}
-	if err := checkTarget("send", ms.dotted(m.Destination)); err != nil {
-		return "", err
-	}
-	o := *m
-	if o.ID == "" {
-		o.ID = c.ID() + ":1:1:1"
-	}
-	if ms.cfg.UserIDs {
-		o.UserID = userOf(ctx)
-	}
-	if action, _ := m.Property(propAction); (action == actionRemove || action == actionRemoveAll) && b.ChangesSchedules(m) {
-		return o.ID, b.discardJobs(ctx, m)
-	}
-	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
-	defer timing.AfterGrace(ctx, 5*time.Second, c.Close)()
-	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
-}
-
-// errNoRecipient refuses a copy that the routing rules lead nowhere, or that its recipients would discard as expired.
-var errNoRecipient = errors.New("the copy has no recipient")
-
-// postAll sends messages on an internal connection, and may modify them. It returns the number of
-// confirmed messages, and skips those without a recipient. The sends are pipelined, so that
-// one log flush covers many of them.
-func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int, err error) {
-	ms := b.current()
-	if ms == nil {
-		return 0, &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "this node is not the master"}
-	}
-	c := ms.internalConn("")
-	defer c.Close()
-	defer context.AfterFunc(ctx, c.Close)() // a send can block on flow control
-	ended, sent := make(chan error, len(all)), 0
-	for i, m := range all {
-		if m.ID == "" {
-			m.ID = fmt.Sprintf("%s:1:1:%d", c.ID(), i+1)
-		} else {
-			m = ms.identities.asCopy(m)
-		}
-		if refused := c.sendTo(outgoing{msg: m, kind: copiedSend}, nil, func(err error) { ended <- err }); refused == nil {
-			sent++
-		} else if !errors.Is(refused, errNoRecipient) {
-			err = refused
-			break
-		}
-	}
-	for range sent {
-		select {
-		case failed := <-ended:
-			if failed == nil {
-				done++
-			} else if err == nil {
-				err = failed
-			}
-		case <-ctx.Done():
-			return done, &broker.Error{Kind: broker.KindUnknown, Op: "send", Err: ctx.Err()}
-		case <-ms.ctx.Done():
-			return done, &broker.Error{Kind: broker.KindUnknown, Op: "send", Detail: "the broker is stopping"}
-		}
-	}
-	return done, err
-}
-
 // Copy sends copies of the selected messages to another destination, and returns their number.
 // Messages that arrive during the operation are not copied.
 func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.Destination) (int, error) {
@@ -271,8 +190,8 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		to = ms.dotted(to)
 		err = checkTarget(op, to)
 	}
-	if err == nil && (ms.host.ManagesJobs(to) || ms.host.AnswersStatistics(to)) {
-		err = broker.Errorf(broker.KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)
+	if err == nil {
+		err = ms.checkStores(op, to)
 	}
 	if err == nil {
 		forward := forwardTo(ms, op, box.dest, to)
@@ -298,7 +217,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		for _, seen := range page {
 			copies = append(copies, ms.deadLetters.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
 		}
-		n, err := b.postAll(ctx, copies)
+		n, err := b.postCopies(ctx, copies)
 		done, selected = done+n, selected+len(page)
 		return err
 	})

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -20,6 +21,7 @@ const (
 // A Question is a query for the pending messages of a queue.
 type Question struct {
 	After    Place                       // Page.Next of the previous page; empty: start at the first message
+	UpTo     Place                       // Page.UpTo of the first page, to exclude later messages; empty: no limit
 	Most     int                         // maximum number of messages; 0 means 100
 	Selector string                      // a JMS selector; empty: all messages
 	ID       string                      // the JMSMessageID; empty: any
@@ -113,12 +115,16 @@ func (b *mailbox) browse(ctx context.Context, op string, q Question) (Page, erro
 	if err != nil {
 		return Page{}, err
 	}
+	mark, err := q.UpTo.parse(op)
+	if err := cmp.Or(err, b.checkPlace(op, q.UpTo, "the list would be incomplete")); err != nil {
+		return Page{}, err
+	}
 	if q.Most <= 0 {
 		q.Most = browsePage
 	}
 	c := ms.newConn(broker.ConnInfo{Protocol: "broker"}, broker.DiscardOutlet{})
 	c.Ctx, c.Cancel = ms.ctx, func() {}
-	v := &browseQuery{Question: q, start: after, done: make(chan browseResult, 1), until: time.Now().Add(timing.Timeout(maxPageTime))}
+	v := &browseQuery{Question: q, start: after, mark: mark, done: make(chan browseResult, 1), until: time.Now().Add(timing.Timeout(maxPageTime))}
 	v.browser = newBrowser(&subscription{conn: c, spec: broker.Spec{Destination: b.dest, Browser: true, Prefetch: q.Most}, selector: sel, box: b, serial: lastSubSerial.Add(1)}, []*mailbox{b})
 	v.browser.cursor, v.browser.query = after, v
 	b.shard.inbox.post(event{kind: evFunc, box: b, call: func() {
@@ -147,7 +153,8 @@ type browseQuery struct {
 	Question
 	browser *browser
 	start   queue.Place
-	until   time.Time // the search stops at this time if it has made any progress
+	mark    queue.Place // UpTo, parsed
+	until   time.Time   // the search stops at this time if it has made any progress
 	page    Page
 	done    chan browseResult
 }
@@ -160,7 +167,7 @@ type browseResult struct {
 // add adds a message from the browser to the page, if the message matches.
 func (v *browseQuery) add(e *queue.Entry) {
 	m := e.Value.(*message.Message)
-	if !v.accepts(m) {
+	if v.UpTo != "" && e.Since(v.mark) || !v.accepts(m) {
 		return
 	}
 	if v.counts {

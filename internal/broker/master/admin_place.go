@@ -32,17 +32,23 @@ func (b *mailbox) keepPlaces() (end func()) {
 	return func() { b.selections.Add(-1) }
 }
 
-// checkPlaces refuses the places of another numbering, which may belong to newer messages now.
-// A place without a suffix names no numbering, and is accepted.
 func (s *Selection) checkPlaces(op string, box *mailbox) error {
 	for _, p := range append(slices.Clip(s.Places), s.UpTo) {
-		if at, err := p.parse(op); err != nil {
+		if err := box.checkPlace(op, p, "nothing was changed"); err != nil {
 			return err
-		} else if p != "" && p != placeOf(at) && p != box.place(at) {
-			return broker.Errorf(broker.KindInvalidArgument, op, "nothing was changed, because the position %.100q is out of date: list the messages of %s again", string(p), box.dest)
 		}
 	}
 	return nil
+}
+
+// checkPlace refuses a place of another numbering, which may belong to a newer message now. The error starts with
+// effect. A place without a suffix names no numbering, and is accepted.
+func (b *mailbox) checkPlace(op string, p Place, effect string) error {
+	at, err := p.parse(op)
+	if err != nil || p == "" || p == placeOf(at) || p == b.place(at) {
+		return err
+	}
+	return broker.Errorf(broker.KindInvalidArgument, op, "%s, because the position %.100q is out of date: list the messages of %s again", effect, string(p), b.dest)
 }
 
 func (p Place) parse(op string) (at queue.Place, err error) {

@@ -58,6 +58,7 @@ type master struct {
 	trials      trials
 	accounts    accounts
 	trace       tracer
+	taps        taps
 	conns       connTable
 	deferred    deferredWork
 	exposure    exposureCache

@@ -120,6 +120,19 @@ func (s *Scope) Post(ctx context.Context, m *message.Message) (id string, err er
 	return s.b.Post(s.into(ctx), m)
 }
 
+// PostBatch is like Post.
+func (s *Scope) PostBatch(ctx context.Context, batch Batch) (int, error) {
+	if s.user != nil {
+		if err := s.user.MaySend(batch.To); err != nil {
+			return 0, err
+		}
+	}
+	return s.b.PostBatch(s.into(ctx), batch)
+}
+
+// UserID returns the JMSXUserID that Post gives to the messages of a request.
+func (s *Scope) UserID(ctx context.Context) string { return s.b.userID(ctx) }
+
 // Remove needs the read permission, because the count for a selector reveals the content of messages.
 func (s *Scope) Remove(ctx context.Context, name string, sel Selection) (Change, error) {
 	if err := s.MayRead(asQueue(name)); err != nil {

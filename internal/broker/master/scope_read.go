@@ -123,6 +123,14 @@ func (s *Scope) Browse(ctx context.Context, name string, q Question) (Page, erro
 	return s.b.Browse(ctx, name, q)
 }
 
+// Tap checks the permission only once. The reader calls MayRead before it shows a message.
+func (s *Scope) Tap(name, selector string) (*Tap, error) {
+	if err := s.MayRead(asQueue(name)); err != nil {
+		return nil, err
+	}
+	return s.b.Tap(name, selector)
+}
+
 func (s *Scope) BrowseDurable(ctx context.Context, client, name string, q Question) (Page, error) {
 	const op = "browse"
 	_, box, err := s.b.lookupDurable(op, client, name)

@@ -178,6 +178,7 @@ func (s *shard) handle(ev *event) {
 				s.logCount(ev.box.id, ev.box.pos(e), e.Count)
 			}
 			ev.box.preserveStartExcess(e, ev.msg)
+			s.master.taps.arrived(ev.box, ev.msg, e.Place, ev.missing > 0)
 			m.Arrive(e)
 		}
 	case evVolatile:
@@ -306,6 +307,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, fail
 		e.Count, e.Redelivered, e.Inherited = failed, true, false
 		inheritLosses(e, m)
 	}
+	s.master.taps.arrived(box, m, e.Place, false)
 	box.open().ArriveVolatile(e)
 	box.preserveStartExcess(e, m)
 	s.mark(box)

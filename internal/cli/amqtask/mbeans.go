@@ -3,6 +3,7 @@ package amqtask
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/internal/message"
 )
 
 // A bean is an MBean with the attributes that Jolokia returned.
@@ -88,6 +91,12 @@ func javaText(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return "null"
+	case message.Char:
+		return string(rune(v))
+	case []byte:
+		return base64.StdEncoding.EncodeToString(v)
+	case []message.Property:
+		return javaText(byName(v))
 	case map[string]any:
 		var parts []string
 		for _, k := range slices.Sorted(maps.Keys(v)) {

@@ -187,21 +187,14 @@ func browseQueues(ctx context.Context, t *run) error {
 	}
 	var damaged api.Damaged
 	for _, q := range queues {
-		query := url.Values{"selector": {t.selector(expandWildcards)}, "limit": {"1000"}}
+		query := url.Values{"selector": {t.selector(expandWildcards)}, "limit": {"1000"}, "whole": {"true"}}
 		for more := true; more; {
 			var part api.Messages
 			if err := t.API(ctx, http.MethodGet, []string{"queues", q, "messages"}, query, nil, &part); err != nil {
 				return err
 			}
 			for i := range part.Items {
-				m := &part.Items[i]
-				if m.Body.Cut { // the list contains only the start of a long body
-					m.Body = api.Body{}
-					if err := t.API(ctx, http.MethodGet, []string{"queues", q, "messages", m.Place}, nil, nil, m); err != nil {
-						return err
-					}
-				}
-				t.showMessage(m)
+				t.showMessage(&part.Items[i])
 			}
 			damaged.Add(part.Damaged)
 			query.Set("after", part.Next)
@@ -209,6 +202,15 @@ func browseQueues(ctx context.Context, t *run) error {
 		}
 	}
 	return damaged.Err()
+}
+
+// byName returns the first value of each name, as a Java map would have it.
+func byName(all []message.Property) map[string]any {
+	values := make(map[string]any, len(all))
+	for _, p := range slices.Backward(all) {
+		values[p.Name] = p.Value
+	}
+	return values
 }
 
 // showMessage prints a message as ActiveMQ's browse does.
@@ -240,8 +242,9 @@ func (t *run) showMessage(m *api.Message) {
 		body = [][2]any{{"JMSBody", string(raw)}}
 	}
 	var custom [][2]any
-	for _, name := range slices.Sorted(maps.Keys(m.Properties)) {
-		custom = append(custom, [2]any{name, m.Properties[name]})
+	properties := byName(m.Properties)
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
+		custom = append(custom, [2]any{name, properties[name]})
 	}
 	for _, part := range []struct {
 		view, title string

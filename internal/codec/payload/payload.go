@@ -81,6 +81,22 @@ func portable(m *message.Message, preview int, memory *meter) (_ *message.Messag
 	return &c, err
 }
 
+// Inflate returns the OpenWire content of a compressed message. The caller must have reserved the memory.
+func Inflate(m *message.Message) ([]byte, error) {
+	return inflate(m, m.Wire.InflateLimit, false, new(meter))
+}
+
+// Deflate returns the body of m as compressed OpenWire content. rawText is the result of SetContent.
+func Deflate(m *message.Message, rawText bool) ([]byte, error) {
+	content := m.Body
+	if rawText {
+		content = wire.AppendRawText(nil, m.Body)
+	} else if m.Format == message.Text && m.Encoding == message.Canonical {
+		content = wire.AppendText(nil, m.Body)
+	}
+	return wire.Deflate(kind(m), content)
+}
+
 // inflate measures a large body before it allocates the memory for it.
 func inflate(m *message.Message, limit int, prefix bool, memory *meter) ([]byte, error) {
 	if body, err := wire.Inflate(kind(m), m.Body, min(limit, budget.Free/2)); err == nil {

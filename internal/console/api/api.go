@@ -39,6 +39,9 @@ type route struct {
 	do                    func(*call) (any, error)
 }
 
+// streamed is the result of a handler that has written its response.
+type streamed struct{}
+
 type parameter struct{ name, kind, description string }
 
 // Handler returns the handler for the API. The request's context must carry a model.Session.
@@ -106,6 +109,7 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 		writeJSON(w, model.Status(err), Problem{err.Error()})
 	case out == nil:
 		w.WriteHeader(http.StatusNoContent)
+	case out == any(streamed{}):
 	case r.out == rawBody:
 		streamBody(c.Context(), w, out.(io.ReadCloser))
 	default:
@@ -154,33 +158,28 @@ func decodeBody(body io.Reader, v any) error {
 func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	if m, ok := body.(largeMessage); ok {
-		_ = m.writeTo(w) // as below
+	if m, ok := body.(interface{ Write(io.Writer) error }); ok { // messages, which can be too large for a buffer
+		if m.Write(w) == nil {
+			_, _ = io.WriteString(w, "\n") // as below
+		}
 		return
 	}
 	_ = json.NewEncoder(w).Encode(body) // an error means that the client has disconnected
 }
 
-// read decodes the JSON request body into v. To prevent cross-site request forgery, it requires the
+// read decodes the JSON request body into v.
+func (c *call) read(v any) error { return c.readWith(decodeBody, maxOtherBody, v) }
+
+// readWith decodes a request body of at most limit bytes. To prevent cross-site request forgery, it requires the
 // JSON content type, which an HTML form cannot send.
-func (c *call) read(v any) error {
+func (c *call) readWith(decode func(io.Reader, any) error, limit int64, v any) error {
 	if kind, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")); kind != "application/json" {
 		return fmt.Errorf("%w: Content-Type is %q, but must be application/json", model.ErrBad, c.Header.Get("Content-Type"))
-	}
-	limit := int64(maxOtherBody)
-	if _, isMessage := v.(*NewMessage); isMessage {
-		b, err := c.broker()
-		if err != nil {
-			return err
-		}
-		limit = b.Budget().LargestMessage()
-		c.w.Receive(b.Budget())
-		defer c.w.Received()
 	}
 	if c.ContentLength > limit {
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)
 	}
-	if err := decodeBody(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)), v); err != nil {
+	if err := decode(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)), v); err != nil {
 		return fmt.Errorf("%w: invalid request body: %w", model.ErrBad, err)
 	}
 	return nil

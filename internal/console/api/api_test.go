@@ -111,7 +111,7 @@ func TestMessages(t *testing.T) {
 		t.Errorf("removed %+v", c)
 	}
 	var m api.Message
-	if code := u.call("GET", "/queues/b/messages/0-1-0", "", &m); code != 200 || m.Original != "queue://a" || m.Properties["n"] != 1.0 {
+	if code := u.call("GET", "/queues/b/messages/0-1-0", "", &m); code != 200 || m.Original != "queue://a" || m.Properties.Get("n") != int32(1) {
 		t.Errorf("%d %+v", code, m)
 	}
 	changes := u.Changes()

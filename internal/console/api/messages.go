@@ -1,9 +1,8 @@
 package api
 
 import (
+	"bufio"
 	"bytes"
-	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,32 +10,71 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker/master"
-	"github.com/quorate/quorate/internal/codec/payload"
+	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
 const (
 	maxPageMemory = 64 << 20 // a page ends with the message whose decoded form exceeds this
-	bodyPart      = 48 << 10 // a longer body is encoded in parts of this size, which needs no padding in base64
+	previewBytes  = 1000     // of each body in a list that is not Messages.Whole
+	writeBuffer   = 64 << 10
 )
+
+func (c *call) wantsWhole() bool { return c.FormValue("whole") == "true" }
 
 // fill converts a page, and returns its memory in bytes. It shortens a page of messages that expand greatly.
 func (out *Messages) fill(s *model.Session, page *master.Page) (memory int) {
 	out.Next, out.UpTo = string(page.Next), string(page.UpTo)
 	out.Damaged = Damaged{IDs: slices.Sorted(maps.Keys(page.Gap.IDs)), WithoutID: page.Gap.WithoutID}
+	out.Items = slices.Grow(out.Items, len(page.Messages))
 	for i := range page.Messages {
 		if memory > maxPageMemory {
 			out.Next, out.Damaged.WithoutID = out.Items[i-1].Place, 0 // the last page counts them
 			break
 		}
-		m := payload.Preview(page.Messages[i].Message, previewBytes)
-		body := bodyOf(model.Read(m), previewBytes)
-		out.Items = append(out.Items, messageOf(s, &page.Messages[i], body))
-		if memory += model.Memory(m); body.Cut {
-			memory -= len(m.Body) - previewBytes
+		var m Message
+		if seen := &page.Messages[i]; out.Whole {
+			m = inQueue(messagejson.Of(seen.Message), s, seen)
+		} else {
+			m = inQueue(messagejson.Preview(seen.Message, previewBytes), s, seen)
 		}
+		out.Items, memory = append(out.Items, m), memory+m.Memory()
 	}
 	return memory
+}
+
+// inQueue adds the place and the state of delivery to the form of a pending message.
+func inQueue(m Message, s *model.Session, seen *master.Seen) Message {
+	m.Place, m.Redelivered, m.Failures = string(seen.Place), seen.Redelivered, seen.Count
+	if seen.Consumer != nil {
+		m.Consumer = s.Client(seen.Consumer.Conn().ID())
+	}
+	if !seen.Due.IsZero() {
+		m.RetryAt = new(seen.Due)
+	}
+	return m
+}
+
+// Write writes the page as JSON, one message at a time.
+func (out Messages) Write(to io.Writer) error {
+	items := out.Items
+	out.Items = []Message{}
+	frame, err := json.Marshal(out)
+	if err != nil {
+		return err
+	}
+	w, inside := bufio.NewWriterSize(to, writeBuffer), bytes.IndexByte(frame, ']') // Items is the first field
+	_, _ = w.Write(frame[:inside])                                                 // w keeps its first error
+	for i := range items {
+		if i > 0 {
+			_ = w.WriteByte(',')
+		}
+		if err := items[i].Write(w); err != nil {
+			return err
+		}
+	}
+	_, _ = w.Write(frame[inside:])
+	return w.Flush()
 }
 
 // Add adds the damaged messages of another page.
@@ -54,57 +92,4 @@ func (d *Damaged) Err() error {
 		return nil
 	}
 	return fmt.Errorf("the list lacks %d pending messages, because %s", gap.Len(), gap)
-}
-
-// wholeMessage returns the response for one message with its whole body, and its memory in bytes.
-func wholeMessage(s *model.Session, seen *master.Seen) (response any, memory int) {
-	m := payload.Portable(seen.Message)
-	body := model.Read(m)
-	shown := messageOf(s, seen, bodyOf(body, bodyPart))
-	if shown.Body.Cut {
-		return largeMessage{shown, body}, model.Memory(m) + len(body.Text)
-	}
-	return shown, model.Memory(m)
-}
-
-// A largeMessage is a Message whose body is encoded while it is written, because escapes can make it six
-// times as large.
-type largeMessage struct {
-	Message
-	body model.Body
-}
-
-func (m largeMessage) writeTo(w io.Writer) error {
-	marker, text, raw := rand.Text(), m.body.Text, []byte(nil)
-	if m.Body = (Body{Kind: m.body.Kind}); text != "" {
-		m.Body.Text = marker
-	}
-	if needsBase64(m.body) {
-		m.Body.Base64, raw = marker, m.body.Raw
-	}
-	frame, err := json.Marshal(m.Message)
-	write := func(b []byte) {
-		if err == nil {
-			_, err = w.Write(b)
-		}
-	}
-	head, tail, _ := bytes.Cut(frame, []byte(marker))
-	write(head)
-	for part := ""; text != "" && err == nil; text = text[len(part):] {
-		if part = text; len(part) > bodyPart {
-			part = truncate(text, bodyPart)
-		}
-		quoted, _ := json.Marshal(part) // a string always encodes
-		write(quoted[1 : len(quoted)-1])
-	}
-	if between, rest, both := bytes.Cut(tail, []byte(marker)); both {
-		write(between)
-		tail = rest
-	}
-	for n := 0; len(raw) > 0 && err == nil; raw = raw[n:] {
-		n = min(len(raw), bodyPart)
-		write(base64.StdEncoding.AppendEncode(nil, raw[:n]))
-	}
-	write(append(tail, '\n'))
-	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/console/audit"
+	"github.com/quorate/quorate/internal/console/messagejson"
 )
 
 type dict = map[string]any
@@ -59,6 +60,8 @@ A request for dead letter groups reads one section of a queue. Repeat it with "n
 
 A failure has the status 400 (invalid request), 401 (wrong login), 403 (not permitted), 404 (not found), 409 (in use, or another failure), 410 (log entries no longer available), 503 (no master, unknown outcome, or too many connections) or 507 (resource limit). If an operation on messages fails, "done" has its result up to the failure.`
 
+const valueConventions = `A whole number is an int, or a long if an int is too small. Any other number is a double. An object gives the type: {"byte":1}, {"short":1}, {"long":1}, {"float":1.5}, {"double":2}, {"char":"a"}, {"bytes":"Base64"} or {"map":{}}. Such a number may also be a string, as in {"double":"NaN"}.`
+
 func response(description string, schema any) dict {
 	return dict{"description": description, "content": dict{"application/json": dict{"schema": schema}}}
 }
@@ -103,6 +106,10 @@ func (d *schemas) of(t reflect.Type) any {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return dict{"type": "string", "format": "date-time"}
+	case t == reflect.TypeFor[[]byte]():
+		return dict{"type": "string", "contentEncoding": "base64"}
+	case t == reflect.TypeFor[messagejson.Values]():
+		return dict{"type": "object", "additionalProperties": true, "description": valueConventions}
 	case t.Kind() == reflect.Pointer:
 		return d.of(t.Elem())
 	case t.Kind() == reflect.Slice:
@@ -142,7 +149,7 @@ func (d *schemas) object(t reflect.Type) any {
 	properties, required := dict{}, []any{}
 	d.all[name] = dict{"type": "object", "properties": properties}
 	d.fields(t, properties, &required)
-	if len(required) > 0 {
+	if len(required) > 0 && t != reflect.TypeFor[NewMessage]() { // it embeds a Message, but needs no field
 		d.all[name].(dict)["required"] = required
 	}
 	return ref
@@ -161,6 +168,8 @@ func (d *schemas) fields(t reflect.Type, properties dict, required *[]any) {
 		case !strings.Contains(options, "omit"):
 			*required = append(*required, name)
 		}
-		properties[name] = d.of(f.Type)
+		if properties[name] = d.of(f.Type); strings.HasSuffix(options, ",string") {
+			properties[name] = dict{"type": "string"}
+		}
 	}
 }

@@ -2,8 +2,6 @@ package api
 
 import (
 	"cmp"
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -20,7 +19,9 @@ var (
 	listParameters   = []parameter{{"search", "string", "Returns only names that contain this text, ignoring case. Text with `*` is a pattern for the whole name."}, {"offset", "integer", "Number of items to skip."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}
 	sortParameter    = parameter{"sort", "string", "Column to sort by. The prefix `-` selects descending order."}
 	browseParameters = []parameter{{"after", "string", "Continues after this position. Pass the field `next` of the previous response."}, {"limit", "integer", "Maximum number of messages. The default is 100 and the maximum is 1000."},
-		{"selector", "string", "Includes only messages that match this JMS selector."}, {"text", "string", "Includes only messages whose body contains this text."}, correlationParameter}
+		{"selector", "string", "Includes only messages that match this JMS selector."}, {"text", "string", "Includes only messages whose body contains this text."}, correlationParameter,
+		{"whole", "boolean", "If `true`, includes the whole bodies instead of their first 1,000 bytes."}}
+	upToParameter   = parameter{"upTo", "string", "Excludes the messages that have arrived since an earlier page. Pass the field `upTo` of the first response."}
 	countParameters = []parameter{browseParameters[0], {"limit", "integer", "Has no effect on the count."}, browseParameters[2], browseParameters[3], correlationParameter}
 )
 
@@ -57,7 +58,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/queues/{name}/resume", "resume the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), false) }},
 		{"POST", "/queues/{name}/purge", "purge all messages from a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Purge(c.Context(), c.PathValue("name")) }},
 
-		{"GET", "/queues/{name}/messages", "browse the messages of a queue", model.Monitor, browseParameters, nil, Messages{}, browse},
+		{"GET", "/queues/{name}/messages", "browse the messages of a queue", model.Monitor, append(slices.Clip(browseParameters), upToParameter), nil, Messages{}, browse},
 		{"GET", "/queues/{name}/messages/{place}", "show a message", model.Monitor, nil, nil, Message{}, showMessage},
 		{"GET", "/queues/{name}/count", "count the matching messages of a queue", model.Monitor, countParameters, nil, Count{}, count},
 		{"POST", "/queues/{name}/messages", "send a message to a queue", model.Operator, nil, NewMessage{}, Sent{}, send},
@@ -100,7 +101,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, batchRoutes, tapRoutes, backupRoutes, siteRoutes, reloadRoutes)
 	routes = withPreviews(routes)
 }
 
@@ -160,7 +161,7 @@ func (c *call) addOldest(all []master.DestinationStats, items []Destination) {
 	for i := range all {
 		if all[i].Pending > 0 {
 			lookups.Go(func() {
-				items[i].Oldest = timeFromMillis(c.s.Oldest(c.Context(), all[i].Destination).UnixMilli())
+				items[i].Oldest = messagejson.Time(c.s.Oldest(c.Context(), all[i].Destination).UnixMilli())
 			})
 		}
 	}
@@ -187,7 +188,7 @@ func showDestination(c *call) (any, error) {
 		return nil, fmt.Errorf("%w: there is no %s", model.ErrMissing, c.destination())
 	}
 	o := destinationOf(&d)
-	o.Oldest = timeFromMillis(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
+	o.Oldest = messagejson.Time(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
 	return o, nil
 }
 
@@ -226,7 +227,8 @@ func browse(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := Messages{Items: []Message{}}
+	q.UpTo = master.Place(c.FormValue("upTo"))
+	out := Messages{Items: []Message{}, Whole: c.wantsWhole()}
 	err = c.w.Browse(b.Budget(), func() (int, error) {
 		page, err := c.page(b, q)
 		return out.fill(c.s, &page), err
@@ -253,8 +255,9 @@ func showMessage(c *call) (any, error) {
 		if len(page.Messages) == 0 || !strings.HasPrefix(string(page.Messages[0].Place)+".", string(place)+".") { // the suffix of a place is optional
 			return 0, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
 		}
-		out, kept = wholeMessage(c.s, &page.Messages[0])
-		return kept, nil
+		m := inQueue(messagejson.Of(page.Messages[0].Message), c.s, &page.Messages[0])
+		out = &m
+		return m.Memory(), nil
 	})
 	return out, err
 }
@@ -280,56 +283,6 @@ func count(c *call) (any, error) {
 		err = c.w.Browse(b.Budget(), scan)
 	}
 	return out, err
-}
-
-func send(c *call) (any, error) {
-	var n NewMessage
-	if err := c.read(&n); err != nil {
-		return nil, err
-	}
-	m := &message.Message{Destination: c.destination(), CorrelationID: n.CorrelationID, Type: n.Type, GroupID: n.Group, Priority: 4, Persistent: true,
-		Timestamp: c.s.Now().UnixMilli(), Format: message.Text, Body: []byte(n.Text)}
-	if n.Base64 != "" {
-		raw, err := base64.StdEncoding.DecodeString(n.Base64)
-		if err != nil || n.Text != "" {
-			return nil, fmt.Errorf("%w: the field \"base64\" must be valid Base64, and cannot be combined with \"text\"", model.ErrBad)
-		}
-		m.Format, m.Body = message.Bytes, raw
-	}
-	if n.Persistent != nil {
-		m.Persistent = *n.Persistent
-	}
-	for name, v := range map[string]any{"JMSReplyTo": n.ReplyTo, "JMSTimeToLive": n.TimeToLive} {
-		if err := model.SetHeader(m, name, v); err != nil {
-			return nil, err
-		}
-	}
-	if n.Priority != nil {
-		if err := model.SetHeader(m, "JMSPriority", *n.Priority); err != nil {
-			return nil, err
-		}
-	}
-	for name, v := range n.Properties {
-		if err := model.SetHeader(m, name, javaNumber(v)); err != nil {
-			return nil, err
-		}
-	}
-	id, err := c.s.Send(c.Context(), m)
-	return Sent{id}, err
-}
-
-// javaNumber converts a JSON number to an int64 if it is an integer, and otherwise to a float64.
-// Scheduling delays and selectors need integers. Other values are returned unchanged.
-func javaNumber(v any) any {
-	n, ok := v.(json.Number)
-	if !ok {
-		return v
-	}
-	if whole, err := n.Int64(); err == nil {
-		return whole
-	}
-	f, _ := n.Float64() // an out-of-range number becomes infinity
-	return f
 }
 
 func scheduled(c *call) (any, error) {

@@ -31,7 +31,7 @@ var (
 var searchRoutes = []route{
 	{"GET", "/messages", "search the messages of several queues, until a page has no next", model.Monitor,
 		slices.Concat([]parameter{{"queues", "string", "A pattern with ActiveMQ's wildcards, such as `orders.>`. The default selects all queues."}}, browseParameters), nil, Messages{}, searchMessages},
-	{"GET", "/subscription/messages", "browse the messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, browseParameters), nil, Messages{}, browse},
+	{"GET", "/subscription/messages", "browse the messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, browseParameters, []parameter{upToParameter}), nil, Messages{}, browse},
 	{"GET", "/subscription/messages/{place}", "show a message of a durable subscription", model.Monitor, subscriptionParameters, nil, Message{}, showMessage},
 }
 
@@ -92,7 +92,7 @@ func searchMessages(c *call) (any, error) {
 		}
 	}
 	slices.Sort(names)
-	out, limit := Messages{Items: []Message{}}, cmp.Or(q.Most, model.StandardPage)
+	out, limit := Messages{Items: []Message{}, Whole: c.wantsWhole()}, cmp.Or(q.Most, model.StandardPage)
 	err = c.w.Browse(b.Budget(), func() (memory int, err error) {
 		began := time.Now()
 		for i, name := range names {
@@ -107,7 +107,7 @@ func searchMessages(c *call) (any, error) {
 			if _, exists := b.Destination(message.Destination{Kind: message.Queue, Name: name}); err != nil && (exists || broker.KindOf(err) == broker.KindNotMaster) {
 				return 0, err
 			}
-			var part Messages
+			part := Messages{Whole: out.Whole}
 			memory += part.fill(c.s, &page)
 			out.Damaged.Add(part.Damaged)
 			for _, m := range part.Items {

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/trace"
+	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -226,10 +227,10 @@ func traceEventOf(e *trace.Event) TraceEvent {
 
 func storedCopyOf(c *trace.StoredCopy) StoredCopy {
 	out := StoredCopy{Location: locationOf(c.Destination, c.Durable), State: "pending", Original: c.Message.Original.String(),
-		Sent: timeFromMillis(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
+		Sent: messagejson.Time(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
 	switch {
 	case c.Job != "":
-		out.State, out.Job, out.Due = "scheduled", c.Job, timeFromMillis(c.Due.UnixMilli())
+		out.State, out.Job, out.Due = "scheduled", c.Job, messagejson.Time(c.Due.UnixMilli())
 	case c.Bin != 0:
 		out.State, out.Bin = "bin", strconv.FormatUint(c.Bin, 10)
 	case c.Locked:

@@ -1,20 +1,14 @@
 package api
 
 import (
-	"encoding/base64"
-	"fmt"
-	"math"
 	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
-	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/console/model"
-	"github.com/quorate/quorate/internal/message"
 )
 
 // Me identifies the authenticated user.
@@ -97,134 +91,11 @@ func destinationOf(d *master.DestinationStats) Destination {
 	}
 }
 
-// A Message is a message in a queue.
-type Message struct {
-	Place         string         `json:"place"`           // position in the queue; identifies the message in a Selection
-	Queue         string         `json:"queue,omitempty"` // set by a search
-	ID            string         `json:"id"`
-	Destination   string         `json:"destination"`
-	Original      string         `json:"original,omitempty"` // the original destination
-	ReplyTo       string         `json:"replyTo,omitempty"`
-	CorrelationID string         `json:"correlationId,omitempty"`
-	Type          string         `json:"type,omitempty"`
-	Group         string         `json:"group,omitempty"`
-	User          string         `json:"user,omitempty"`
-	Sent          *time.Time     `json:"sent,omitempty"`
-	Expires       *time.Time     `json:"expires,omitempty"`
-	Priority      int            `json:"priority"`
-	Persistent    bool           `json:"persistent"`
-	Redelivered   bool           `json:"redelivered"`
-	Failures      int            `json:"failures"`           // failed deliveries
-	Consumer      string         `json:"consumer,omitempty"` // the consumer that holds the message
-	RetryAt       *time.Time     `json:"retryAt,omitempty"`  // the time of the next redelivery, if it is delayed
-	Properties    map[string]any `json:"properties"`
-	Size          int            `json:"size"` // body size in bytes
-	Body          Body           `json:"body"`
-}
-
-// A Body is a message body. Text is in the field Text, and binary data is in Base64. A text that is not UTF-8
-// has both. In a list of messages, long bodies are truncated.
-type Body struct {
-	Kind   string         `json:"kind"` // text, bytes, map, stream, object or none
-	Text   string         `json:"text,omitempty"`
-	Map    map[string]any `json:"map,omitempty"`
-	List   []any          `json:"list,omitempty"`
-	Base64 string         `json:"base64,omitempty"`
-	Cut    bool           `json:"cut,omitempty"` // the body is truncated
-}
-
-// previewBytes is the number of bytes of each body that a list of messages includes.
-const previewBytes = 1000
-
-func messageOf(m *model.Session, s *master.Seen, body Body) Message {
-	o := Message{
-		Place: string(s.Place), ID: s.Message.JMSMessageID(), Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
-		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: timeFromMillis(s.Message.Timestamp), Expires: timeFromMillis(s.Message.Expiration),
-		Priority: int(s.Message.Priority), Persistent: s.Message.Persistent, Redelivered: s.Redelivered, Failures: s.Count,
-		Properties: properties(payload.Properties(s.Message)), Size: len(s.Message.Body), Body: body,
-	}
-	if s.Consumer != nil {
-		o.Consumer = m.Client(s.Consumer.Conn().ID())
-	}
-	if !s.Due.IsZero() {
-		o.RetryAt = &s.Due
-	}
-	return o
-}
-
-// maxJSONTime is the last day that encoding/json can encode in every time zone. Clients may set
-// later timestamps.
-var maxJSONTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
-
-func timeFromMillis(millis int64) *time.Time {
-	if millis <= 0 {
-		return nil
-	}
-	t := time.UnixMilli(min(millis, maxJSONTime))
-	return &t
-}
-
-func properties(all []message.Property) map[string]any {
-	o := make(map[string]any, len(all))
-	for _, p := range all {
-		o[p.Name] = jsonValue(p.Value)
-	}
-	return o
-}
-
-// jsonValue converts a property value to a type that JSON can represent.
-func jsonValue(v any) any {
-	switch v := v.(type) {
-	case nil, bool, string, int8, int16, int32, int64, []byte:
-		return v
-	case float32:
-		return jsonValue(float64(v))
-	case float64:
-		if !math.IsNaN(v) && !math.IsInf(v, 0) { // JSON has no NaN or infinity
-			return v
-		}
-	case message.Char:
-		return string(rune(v))
-	case []message.Property:
-		return properties(v)
-	case []any:
-		all := make([]any, len(v))
-		for i := range v {
-			all[i] = jsonValue(v[i])
-		}
-		return all
-	}
-	return fmt.Sprint(v)
-}
-
-// needsBase64 reports whether the text of a body is missing, or has replaced some bytes.
-func needsBase64(r model.Body) bool { return len(r.Raw) > 0 && (r.Text == "" || !utf8.Valid(r.Raw)) }
-
-func bodyOf(r model.Body, maxBytes int) Body {
-	b := Body{Kind: r.Kind, Text: r.Text}
-	switch {
-	case r.Map != nil:
-		b.Map = properties(r.Map)
-	case r.List != nil:
-		b.List = jsonValue(r.List).([]any)
-	case needsBase64(r):
-		raw := r.Raw[:min(len(r.Raw), maxBytes)]
-		b.Base64, b.Cut = base64.StdEncoding.EncodeToString(raw), len(raw) < len(r.Raw)
-	}
-	if len(r.Text) > maxBytes {
-		b.Text, b.Cut = strings.Clone(truncate(r.Text, maxBytes)), true // the clone lets the full text be garbage collected
-	}
-	return b
-}
-
-// truncate shortens text to at most maxBytes without splitting a UTF-8 sequence. The text must be
-// longer than maxBytes.
-func truncate(text string, maxBytes int) string {
-	for maxBytes > 0 && text[maxBytes]&0xC0 == 0x80 {
-		maxBytes--
-	}
-	return text[:maxBytes]
-}
+// The JSON forms of a message.
+type (
+	Message    = messagejson.Message
+	NewMessage = messagejson.NewMessage
+)
 
 // Messages is one page of a queue's messages.
 type Messages struct {
@@ -232,6 +103,7 @@ type Messages struct {
 	Next  string    `json:"next,omitempty"` // the value of "after" for the next page; empty on the last page
 	UpTo  string    `json:"upTo"`           // pass this in a Selection to exclude messages that arrive later
 
+	Whole   bool    `json:"whole,omitzero"` // confirms the parameter whole
 	Damaged Damaged `json:"damaged,omitzero"`
 }
 
@@ -248,18 +120,9 @@ type Count struct {
 	UpTo     string `json:"upTo"`
 }
 
-// A NewMessage is a message to send.
-type NewMessage struct {
-	Text          string         `json:"text,omitempty"`
-	Base64        string         `json:"base64,omitempty"` // a binary body, instead of Text
-	CorrelationID string         `json:"correlationId,omitempty"`
-	ReplyTo       string         `json:"replyTo,omitempty"`
-	Type          string         `json:"type,omitempty"`
-	Group         string         `json:"group,omitempty"`
-	Priority      *int           `json:"priority,omitempty"`   // the default is 4
-	Persistent    *bool          `json:"persistent,omitempty"` // the default is true
-	TimeToLive    int64          `json:"timeToLiveMillis,omitempty"`
-	Properties    map[string]any `json:"properties,omitempty"`
+// A SentBatch is the response to a batch of messages. After a failure, the error concerns the next message.
+type SentBatch struct {
+	Sent int `json:"sent"`
 }
 
 // Sent is the response to a send request.

@@ -13,23 +13,30 @@ import (
 // A time to live is relative to the message's Timestamp. The value must be a string, a number or a
 // boolean.
 func SetHeader(m *message.Message, name string, value any) error {
+	if isField, err := SetField(m, name, value); isField {
+		return err
+	}
+	switch value.(type) {
+	case nil, bool, string, int32, int64, float64:
+		m.Properties = append(m.Properties, message.Property{Name: name, Value: value})
+		return nil
+	}
+	return fmt.Errorf("%w: property %s must be a string, a number or a boolean", ErrBad, name)
+}
+
+// SetField is SetHeader for the header fields alone. It reports whether name is one.
+func SetField(m *message.Message, name string, value any) (isField bool, err error) {
 	text := ""
 	if value != nil {
 		text = strings.TrimSpace(fmt.Sprint(value))
 	}
-	err := setField(m, name, text)
-	switch {
+	switch err := setField(m, name, text); {
 	case errors.Is(err, errProperty):
-		switch value.(type) {
-		case nil, bool, string, int32, int64, float64:
-		default:
-			return fmt.Errorf("%w: property %s must be a string, a number or a boolean", ErrBad, name)
-		}
-		m.Properties = append(m.Properties, message.Property{Name: name, Value: value})
+		return false, nil
 	case err != nil:
-		return fmt.Errorf("%w: %s=%q: %w", ErrBad, name, text, err)
+		return true, fmt.Errorf("%w: %s=%q: %w", ErrBad, name, text, err)
 	}
-	return nil
+	return true, nil
 }
 
 var errProperty = errors.New("not a header field")

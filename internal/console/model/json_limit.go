@@ -5,10 +5,10 @@ import (
 	"io"
 )
 
-// maxJSONValues limits the number of values in the JSON body of one request. A decoded value takes
+// MaxJSONValues limits the number of values in the JSON body of one request. A decoded value takes
 // many times more memory than its text, so a limit on the body size alone does not bound the memory
 // use.
-const maxJSONValues = 100_000
+const MaxJSONValues = 100_000
 
 // LimitJSON returns a reader that fails once the JSON text in r has more values than a request may have.
 func LimitJSON(r io.Reader) io.Reader { return &jsonCounter{r: r} }
@@ -36,8 +36,8 @@ func (c *jsonCounter) Read(p []byte) (int, error) {
 			c.values++
 		}
 	}
-	if c.values > maxJSONValues {
-		return 0, fmt.Errorf("more than %d JSON values: split the request", maxJSONValues)
+	if c.values > MaxJSONValues {
+		return 0, fmt.Errorf("more than %d JSON values: split the request", MaxJSONValues)
 	}
 	return n, err
 }

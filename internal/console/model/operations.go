@@ -218,17 +218,36 @@ func (s *Session) post(ctx context.Context, required Role, m *message.Message) (
 				return err
 			}
 		}
-		record := s.User.Record
-		if record == "" && s.User.Client { // a built-in user of the console port, unlike the node's own user
-			record = s.User.Name
-		}
-		if record != "" {
-			record += "\n" + webaccess.RequestOf(ctx).String()
-		}
-		id, err = b.Post(master.WithOperator(s.withUser(ctx), record), m)
+		id, err = b.Post(s.asSender(ctx), m)
 		return err
 	})
 	return id, err
+}
+
+// SendBatch sends messages in order. It returns how many of the first ones the broker has confirmed.
+func (s *Session) SendBatch(ctx context.Context, batch master.Batch) (sent int, err error) {
+	err = s.onMaster(Operator, "send", fmt.Sprintf("%s %d messages", batch.To, len(batch.Messages)), func(b *master.Scope) (err error) {
+		sent, err = b.PostBatch(s.asSender(ctx), batch)
+		return err
+	})
+	return sent, err
+}
+
+// UserID returns the JMSXUserID that the broker gives to the user's messages.
+func (s *Session) UserID(ctx context.Context, b *master.Scope) string {
+	return b.UserID(s.withUser(ctx))
+}
+
+// asSender returns the context for a send. It records the login, which a scheduled message needs when it is due.
+func (s *Session) asSender(ctx context.Context) context.Context {
+	record := s.User.Record
+	if record == "" && s.User.Client { // a built-in user of the console port, unlike the node's own user
+		record = s.User.Name
+	}
+	if record != "" {
+		record += "\n" + webaccess.RequestOf(ctx).String()
+	}
+	return master.WithOperator(s.withUser(ctx), record)
 }
 
 // DropGroup releases a message group of a queue from its consumer. An empty group name releases all

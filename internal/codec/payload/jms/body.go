@@ -192,7 +192,7 @@ func (c *converter) stream(l []any) bool {
 	if !ok || c.checkOnly {
 		return ok
 	}
-	b, err := openwire.AppendStream(make([]byte, 0, sizeOf(l).bytes), toOpenWire(values).([]any))
+	b, err := openwire.AppendStream(make([]byte, 0, sizeOf(l).bytes), ToOpenWire(values).([]any))
 	c.m.Format, c.m.Encoding, c.m.Body = message.Stream, message.OpenWire, b
 	return err == nil
 }
@@ -202,27 +202,27 @@ func (c *converter) mapping(m wire.Map) bool {
 	if !ok || c.checkOnly {
 		return ok
 	}
-	b, err := openwire.AppendMap(make([]byte, 0, sizeOf(m).bytes), toOpenWire(values).([]openwire.Property))
+	b, err := openwire.AppendMap(make([]byte, 0, sizeOf(m).bytes), ToOpenWire(values).([]openwire.Property))
 	c.m.Format, c.m.Encoding, c.m.Body = message.Map, message.OpenWire, b
 	return err == nil
 }
 
-// toOpenWire converts a value to the types of the OpenWire codec. Only chars and maps have
+// ToOpenWire converts a value to the types of the OpenWire codec. Only chars and maps have
 // different types there.
-func toOpenWire(v any) any {
+func ToOpenWire(v any) any {
 	switch v := v.(type) {
 	case message.Char:
 		return openwire.Char(v)
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = toOpenWire(v[i])
+			out[i] = ToOpenWire(v[i])
 		}
 		return out
 	case []message.Property:
 		out := make([]openwire.Property, len(v))
 		for i, p := range v {
-			out[i] = openwire.Property{Name: p.Name, Value: toOpenWire(p.Value)}
+			out[i] = openwire.Property{Name: p.Name, Value: ToOpenWire(p.Value)}
 		}
 		return out
 	}

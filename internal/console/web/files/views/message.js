@@ -1,6 +1,7 @@
 import { el, to } from "../dom.js";
 import { get } from "../api.js";
 import { bytes, moment } from "../format.js";
+import { typed } from "../values.js";
 
 /** One message, with its body as text, JSON, XML or hex. */
 export default function message([kind, name, place], { client = "" }) {
@@ -9,7 +10,8 @@ export default function message([kind, name, place], { client = "" }) {
   async function refresh() {
     if (root.childElementCount) return; // it does not change
     const m = await (inQueue ? get([kind, name, "messages", place]) : get(["subscription", "messages", place], { client, name }));
-    const row = ([name, value]) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, typeof value === "object" ? JSON.stringify(value) : String(value)));
+    const row = ([name, value]) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, String(value)));
+    const property = ({ name, type, text }) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, text), el("td", {}, el("small", {}, type)));
     const headers = { JMSMessageID: m.id, JMSDestination: m.destination, "Original destination": m.original, JMSTimestamp: moment(m.sent), JMSExpiration: moment(m.expires), JMSPriority: m.priority,
       JMSDeliveryMode: m.persistent ? "PERSISTENT" : "NON_PERSISTENT", JMSReplyTo: m.replyTo, JMSCorrelationID: m.correlationId, JMSType: m.type, JMSXGroupID: m.group, JMSXUserID: m.user,
       JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "In flight to": m.consumer, Size: bytes(m.size) };
@@ -18,14 +20,15 @@ export default function message([kind, name, place], { client = "" }) {
       el("p", {}, el("a", { href: to(["trace"], { id: m.id }) }, "Trace this message")),
       el("div", { class: "two" },
         el("div", {}, el("h2", {}, "Headers"), el("table", { class: "facts" }, Object.entries(headers).filter(([, v]) => v !== "" && v != null).map(row))),
-        el("div", {}, el("h2", {}, "Properties"), el("table", { class: "facts" }, Object.entries(m.properties).map(row)), !Object.keys(m.properties).length && el("p", { class: "empty" }, "None."))),
+        el("div", {}, el("h2", {}, "Properties"), el("table", { class: "facts" }, Object.entries(m.properties).map(typed).map(property)), !Object.keys(m.properties).length && el("p", { class: "empty" }, "None."))),
       body(m.body));
   }
   return { root, refresh };
 }
 
 function body(b) {
-  const raw = b.base64 ? Uint8Array.from(atob(b.base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(b.text ?? "");
+  const base64 = b.base64 ?? b.deflated;
+  const raw = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(b.text ?? "");
   const text = b.text ?? (b.map || b.list ? JSON.stringify(b.map ?? b.list, null, 2) : new TextDecoder().decode(raw));
   const ways = { Text: () => text, JSON: () => indentJSON(text), XML: () => indent(text), Hex: () => hex(raw) };
   const shown = el("pre", { tabindex: 0 });
@@ -38,7 +41,7 @@ function body(b) {
       shown.textContent = `The body is not valid ${name}.`;
     }
   }
-  const first = b.base64 ? "Hex" : /^\s*[[{]/.test(text) ? "JSON" : "Text";
+  const first = base64 ? "Hex" : /^\s*[[{]/.test(text) ? "JSON" : "Text";
   show(first, ways[first]);
   return el("div", {}, el("h2", {}, `Body (${b.kind})`), el("div", { class: "bar" }, buttons), shown);
 }

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/console/messagejson"
+	"github.com/quorate/quorate/internal/message"
+)
+
+func messageSendCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "send DESTINATION [TEXT]", Short: "Send one message, or the messages of a file", Args: cobra.RangeArgs(1, 2),
+		Long: `Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.
+If TEXT is omitted, the body is read from standard input. A body that is not UTF-8 is sent as bytes.
+
+A property is a string, unless its name ends with a type: ` + strings.Join(messagejson.Types[1:], ", ") + `.
+
+With --file, the command sends the output of "message export" or "message list --json" in order.
+It checks a file before it sends anything, and continues after a failover without duplicates. If it
+fails, it says what it has sent and how to continue.`,
+		Example: "  quorate message send orders 'order 7' --property region:int=1 --property postcode=01234\n  quorate message send orders --file failed.jsonl",
+	}
+	s, f := socketsOf(c), c.Flags()
+	properties := f.StringArray("property", nil, "message property as name=value or name:type=value; may be repeated")
+	correlation := f.String("correlation-id", "", "JMSCorrelationID of the message")
+	file := f.String("file", "", "send the JSON messages in this file; - is standard input")
+	resume := f.String("resume", "", "continue a failed --file, with the value that its error names")
+	var lifetime time.Duration
+	periodVar(f, &lifetime, "ttl", 0, "time to live, which replaces the expiry in a file; 0 means that messages never expire")
+	c.MarkFlagsMutuallyExclusive("file", "property")
+	c.MarkFlagsMutuallyExclusive("file", "correlation-id")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var ttl *int64
+		switch {
+		case f.Changed("file") && len(args) > 1:
+			return usagef("--file has the bodies: omit the TEXT")
+		case f.Changed("resume") && !f.Changed("file"):
+			return usagef("--resume needs --file")
+		case lifetime < 0:
+			return usagef("--ttl must not be negative")
+		case f.Changed("ttl"):
+			ttl = new((lifetime + time.Millisecond - 1).Milliseconds())
+		}
+		kind, name, err := s.target(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		if strings.HasPrefix(kind, "temp-") {
+			return usagef("%q is a %s: expected a queue or a topic", args[0], kind)
+		}
+		if f.Changed("file") {
+			return (&fileSend{sockets: s, command: c, kind: kind, name: name, ttl: ttl}).run(*file, *resume)
+		}
+		m := api.NewMessage{TimeToLive: ttl}
+		m.CorrelationID = *correlation
+		if m.Properties, err = parseProperties(*properties); err != nil {
+			return err
+		}
+		if err := readBody(&m, args[1:], c.InOrStdin()); err != nil {
+			return err
+		}
+		var sent api.Sent
+		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s", name, "messages"}, nil, m, &sent); err != nil {
+			return err
+		}
+		return printResult(c, "%s", sent.ID)
+	}
+	return c
+}
+
+// readBody sets the body of m to the argument, if there is one, or else to the input.
+func readBody(m *api.NewMessage, args []string, in io.Reader) (err error) {
+	var body []byte
+	if len(args) > 0 {
+		body = []byte(args[0])
+	} else if body, err = io.ReadAll(in); err != nil {
+		return err
+	}
+	if utf8.Valid(body) {
+		m.Text = string(body)
+	} else {
+		m.Base64 = body
+	}
+	return nil
+}
+
+// parseProperties parses the values of --property. A repeated name keeps its last value.
+func parseProperties(flags []string) (messagejson.Values, error) {
+	m := new(message.Message)
+	for _, flag := range flags {
+		name, text, ok := strings.Cut(flag, "=")
+		if !ok {
+			return nil, usagef("--property %s: expected name=value or name:type=value", flag)
+		}
+		if !utf8.ValidString(flag) {
+			return nil, usagef("--property %q: must be UTF-8", flag)
+		}
+		kind := "string"
+		if before, suffix, has := strings.CutLast(name, ":"); has && slices.Contains(messagejson.Types, suffix) {
+			name, kind = before, suffix
+		}
+		value, err := messagejson.Typed(kind, text)
+		if err != nil {
+			return nil, usagef("--property %s: %v", flag, err)
+		}
+		m = m.With(name, value)
+	}
+	return m.Properties, nil
+}
