@@ -13,6 +13,11 @@ import (
 // send sends the messages numbered from..to-1 to a queue, with a bounded window of unconfirmed
 // sends.
 func send(addr, queue string, from, to, size int) error {
+	return sendWith(addr, queue, from, to, size, func(int) []string { return nil })
+}
+
+// sendWith is like send, and gives each message further headers.
+func sendWith(addr, queue string, from, to, size int, headers func(n int) []string) error {
 	c, err := wire.Dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		return err
@@ -45,7 +50,7 @@ func send(addr, queue string, from, to, size int) error {
 		}
 		at := int(rnd.Uint64() % uint64(len(noise)-size))
 		body := append([]byte(strconv.Itoa(n)+" "), noise[at:at+size]...)[:size]
-		if err := c.Write("SEND", body, "destination", queue, "persistent", "true", "receipt", strconv.Itoa(n)); err != nil {
+		if err := c.Write("SEND", body, append(headers(n), "destination", queue, "persistent", "true", "receipt", strconv.Itoa(n))...); err != nil {
 			return errors.Join(err, <-done)
 		}
 	}

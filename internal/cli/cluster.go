@@ -233,6 +233,9 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
 	fmt.Fprint(out, requiredLine(st.Requires))
 	printIntegrity(out, &st)
+	if h := st.Store.History; h != nil {
+		fmt.Fprintf(out, "the history of %s reaches back to %s and takes %s of %s\n", st.Node, h.Since.Local().Format(time.DateTime), size(h.Bytes), size(h.LimitBytes))
+	}
 	if encrypted(st) {
 		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)
 	}

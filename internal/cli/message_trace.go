@@ -25,7 +25,7 @@ const traceTime = time.DateTime + ".000"
 
 func messageTraceCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "trace ID", Short: "Show what happened to a message", Args: cobra.ExactArgs(1),
+		Use: "trace [ID]", Short: "Show what happened to a message", Args: cobra.MaximumNArgs(1),
 		Long: `Shows the history of a message: when and from which client it arrived, where it was copied,
 which consumers received it, and how it left the broker. It also shows where copies of the
 message are stored now. ID is the JMSMessageID, or the message-id of an AMQP message.
@@ -33,25 +33,34 @@ message are stored now. ID is the JMSMessageID, or the message-id of an AMQP mes
 If the message has a W3C traceparent, the command also shows its trace context. ID can be a W3C
 trace id or a traceparent, which selects the messages of that distributed trace.
 
-Each node keeps a limited history of its time as master in memory. The command asks all running
-nodes, and says which part of the history is missing. The search for stored copies stops after
-5 seconds or 1,000 copies.
+If no message has that ID, it is taken as a correlation id, which selects up to 100 persistent
+messages. --correlation-id searches only for that.
+
+The arrivals and exits of persistent messages come from the history on disk, which survives
+crashes and covers usage.history. Deliveries and non-persistent messages are only in the memory of
+the node that was master. The command says which parts are missing. The search for stored copies
+stops after 5 seconds or 1,000 copies.
 
 Exit status:
   0  an event or a stored copy was found
   1  the master could not be queried
-  3  the message is neither in the store nor in the history that usage.traceLimit retains
+  3  the message is neither in the store nor in the history that the limits retain
   4  nothing was found, but that history or the search is incomplete`,
 	}
 	l := listingOf(c)
+	correlation := c.Flags().String("correlation-id", "", "trace the persistent messages with this correlation `ID`")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if args[0] == "" {
-			return usageError{errors.New("the message ID is empty")}
+		query := url.Values{"correlationId": {*correlation}}
+		if len(args) > 0 {
+			query = url.Values{"id": args}
+		}
+		if (query.Get("id") == "") == (*correlation == "") {
+			return usageError{errors.New("specify either a message ID or --correlation-id")}
 		}
 		var t api.Trace
 		err := l.show(c, func() (any, func(io.Writer) error, error) {
 			t = api.Trace{}
-			err := l.api(c.Context(), http.MethodGet, []string{"trace"}, url.Values{"id": args}, nil, &t)
+			err := l.api(c.Context(), http.MethodGet, []string{"trace"}, query, nil, &t)
 			return t, func(out io.Writer) error { return printTrace(out, &t) }, err
 		})
 		if err != nil || l.watch > 0 {
@@ -145,7 +154,7 @@ func clientText(c *api.TraceClient) string {
 	return joined(", ", labelled("user ", c.User), name, joined(" ", c.Protocol, c.Address))
 }
 
-// withMessage names the message of a row. The id is empty unless the trace covers a W3C trace id.
+// withMessage names the message of a row. The id is empty unless the trace covers a W3C trace id or a correlation id.
 func withMessage(id, detail string) string { return joined(", ", labelled("message ", id), detail) }
 
 func eventDetail(e *api.TraceEvent) string {

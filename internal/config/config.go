@@ -221,6 +221,8 @@ type Usage struct {
 	Transaction       int64         // size of one transaction, and of all open transactions together
 	BinTime           time.Duration // how long purged, removed or deleted messages stay in the bin; 0 disables the bin
 	BinLimit          int64         // disk space for the bin; 0 means a tenth of Store
+	History           time.Duration // how long consumed messages can be read again; 0: no history
+	HistoryLimit      int64         // disk space for the history; 0 means a share of the disk
 	TraceLimit        int64         // memory for the message trace; 0: no trace
 	FailIfNoSpace     bool          // reject a send immediately when the store is full
 	FailIfNoSpaceWait time.Duration // if FailIfNoSpace is false, reject a blocked send after this time; 0: the broker's default

@@ -196,9 +196,12 @@ var policyKeys = []Key{
 		Doc: "How long the timed recovery policy keeps messages."}),
 	policyFlag("alwaysRetroactive", "false", func(p *policy.Policy) *bool { return &p.AlwaysRetroactive },
 		"Whether every subscriber is retroactive."),
+	onPolicy(Key{Name: "disableMessageHistory", Type: "true or false", Default: "false",
+		set: boolean(func(t *target) *bool { return &t.policy.NoHistory }),
+		Doc: "Whether the destination is excluded from the history and the trace. Messages that are consumed meanwhile can never be listed or replayed. Their bytes stay in the log files, which all destinations share, until `usage.history` removes those. Quorate only."}),
 	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false",
 		set: boolean(func(t *target) *bool { return &t.policy.NoTrace }),
-		Doc: "Whether the destination is excluded from the message trace, so that a busy destination does not displace the history of the others. Quorate only."}),
+		Doc: "Whether the destination is excluded from the message trace, so that a busy destination does not displace the deliveries of the others from its memory. Quorate only."}),
 
 	onPolicy(Key{Name: "slowConsumerStrategy", XML: []string{pathSlowDispatch, pathSlowAck}, Type: "element",
 		Without: "slow consumers are not disconnected", set: setSlowConsumerStrategy,

@@ -190,6 +190,16 @@ type Store struct {
 	Messages   int64  `json:"messages"`
 
 	RetainedLogBytes int64 `json:"retainedLogBytes"` // the part of IndexBytes that is retained log segments
+
+	History *MessageHistory `json:"history,omitempty"` // nil if the node keeps none
+}
+
+// MessageHistory describes the history of consumed messages on one node. Other nodes may reach further back.
+type MessageHistory struct {
+	Since           time.Time `json:"since"`
+	Bytes           int64     `json:"bytes"`
+	LimitBytes      int64     `json:"limitBytes"`
+	RetentionMillis int64     `json:"retentionMillis"`
 }
 
 // Health is the short status that monitoring tools request.

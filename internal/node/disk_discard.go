@@ -43,6 +43,9 @@ func (n *Node) stateBlocksSnapshot(st *replica.Status) bool {
 	}
 	usage, known := disk.DiskUsage(n.env.FS, n.cfg.Store.Dir)
 	missing := st.Refusal.Bytes - int64(usage.AvailBytes)
+	if n.history != nil {
+		missing -= n.history.Status().Bytes // it gives way first
+	}
 	return known && missing > 0 && missing <= n.sizeOf(paths)
 }
 

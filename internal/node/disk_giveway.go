@@ -9,7 +9,7 @@ import (
 
 // A node keeps some files only to save work: log entries for slaves, backups and standby sites,
 // checkpoints that are being sent or compared, and retained log segments. They give way while the disk
-// is tight, which is shortly before flow control would block producers.
+// is tight, which is shortly before flow control would block producers. The history gives way before them; see trimHistory.
 
 // giveWayPolls is the number of disk polls between two searches for checkpoints that must give way.
 const giveWayPolls = 3

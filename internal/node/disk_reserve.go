@@ -33,8 +33,8 @@ func reserveFileSize(s *config.Store, total int64) int64 {
 	return min(2*s.SegmentSize+s.GenerationSize, total/16)
 }
 
-// FreeDiskSpace frees disk space before a node starts on a nearly full disk. It deletes the reserve file
-// and the temporary files of earlier runs. It deletes nothing if the directory is in use.
+// FreeDiskSpace frees disk space before a node starts on a nearly full disk. It deletes the reserve file,
+// the history and the temporary files of earlier runs. It deletes nothing if the directory is in use.
 func FreeDiskSpace(world World, s *config.Store) error {
 	fsys := world.withDefaults().FS
 	usage, err := fsys.GetDiskUsage(s.Dir)
@@ -47,7 +47,7 @@ func FreeDiskSpace(world World, s *config.Store) error {
 		return nil // opening the store reports the error
 	}
 	errs := []error{remove(fsys, filepath.Join(s.Dir, reserveFile))}
-	for _, name := range []string{disk.SpillDir, disk.SnapshotDir, disk.StagingDir, checkpointDir} {
+	for _, name := range []string{disk.HistoryDir, disk.SpillDir, disk.SnapshotDir, disk.StagingDir, checkpointDir} {
 		errs = append(errs, fsys.RemoveAll(filepath.Join(s.Dir, name)))
 	}
 	names, err := fsys.List(filepath.Join(s.Dir, disk.LogDir))

@@ -82,7 +82,10 @@ func (n *Node) pollDiskSpace() {
 		n.space.total.Store(total)
 		free := int64(min(usage.AvailBytes, math.MaxInt64))
 		left = free + n.updateReserveFile(free, total) - n.reservedSpace(total)
+		left += n.trimHistory(left, total)
 		n.giveWay(left, total)
+	} else {
+		n.trimHistory(left, 0)
 	}
 	n.space.available.Store(left)
 	n.replica.SetDisk(replica.Disk{Room: left, Used: n.space.used.Load()})

@@ -37,7 +37,7 @@ func (n *Node) acceptsEdges() bool { return n.cfg.Store.Election != config.Alone
 func (n *Node) streamHandlers() map[string]replica.StreamHandler {
 	handlers := map[string]replica.StreamHandler{streamVerify: n.serveVerify, streamRepair: replica.Serve(n.answerRepair), streamIntact: replica.Serve(n.confirmIntact)}
 	if n.cfg.Store.Election != config.Alone {
-		handlers[streamManage] = n.newManagement()
+		handlers[streamManage], handlers[streamHistory] = n.newManagement(), n.serveHistory
 		handlers[streamRelay], handlers[streamDrain] = n.unlessOpen(n.serveRelay), n.unlessOpen(n.serveDrain)
 		handlers[streamStaying], handlers[streamDiscard] = replica.Serve(n.confirmStaying), replica.Serve(n.confirmDiscard)
 	}

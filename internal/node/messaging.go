@@ -68,6 +68,7 @@ func (n *Node) brokerConfig(term uint64) master.Config {
 	c.OperatorMaySend, c.OperatorRefresher = n.operatorMaySend, n.operatorRefresher
 	c.OperatorPrincipal = func(record string) *broker.Principal { return web.PrincipalOf(n.consoleConfig(nil), record) }
 	c.Store, c.Spill, c.Room = n.storeForTerm(term), n.spill, n.spaceForClients
+	c.History = n.history
 	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.brokerID(), n.connectorURL("ssl", "tcp", true)
 	c.Statistics.STOMP, c.Statistics.STOMPSSL = n.connectorURL("stomp", "stomp", false), n.connectorURL("stomp+ssl", "stomp", true)

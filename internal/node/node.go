@@ -31,6 +31,7 @@ import (
 	"github.com/quorate/quorate/internal/security/oauth"
 	"github.com/quorate/quorate/internal/security/webaccess"
 	"github.com/quorate/quorate/internal/storage/disk"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -56,6 +57,7 @@ type Node struct {
 	metrics      metrics
 	model        *model.Model // shared by all management interfaces
 	store        *store.Store
+	history      *history.History // nil if it is turned off
 	spill        *store.Spill
 	replica      *replica.Node
 	driver       driver
@@ -188,7 +190,10 @@ func (n *Node) Run(ctx context.Context) error {
 	run("management", func(ctx context.Context) error { return n.socketServer().Run(ctx, endpoint) })
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model, n.siteServer()) })
 	run("console password", n.generated.keepCurrent)
-	run("history", n.recordHistory)
+	run("charts", n.recordHistory)
+	if n.history != nil {
+		run("history", n.history.Run)
+	}
 	run("disk", n.retryDisk)
 	run("repair", n.runRepair)
 	run("disk space", n.watchDiskSpace)
@@ -279,6 +284,7 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
+	n.openHistory()
 	// The spill store has no size limit of its own. The temp limit blocks producers instead, so a
 	// confirmed message can always be spilled.
 	n.spill, err = store.OpenSpill(filepath.Join(s.Dir, disk.SpillDir), store.SpillOptions{FS: n.env.FS, Memory: n.cfg.MemoryLimit, Spare: n.logHeadroom, OpenTables: n.files.spill, Logger: n.log})
@@ -302,6 +308,9 @@ func (n *Node) open() error {
 	n.linkRepair()
 	n.announcePreference()
 	n.store.SetLog(storeLog{Node: n.replica})
+	if n.history != nil {
+		n.history.SetLog(n.replica)
+	}
 	n.backups = n.newBackupKeeper()
 	n.backups.Tidy()
 	n.removeClones()
@@ -351,6 +360,9 @@ func (n *Node) close() error {
 	}
 	if n.store != nil {
 		err = errors.Join(err, n.store.Close())
+	}
+	if n.history != nil {
+		n.history.Close()
 	}
 	return err
 }

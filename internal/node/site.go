@@ -79,6 +79,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n.removeClones()
+	n.removeHistory() // it may belong to the cluster of which this directory was a member
 	n.loadCheckResults()
 	n.model = model.New(f, n.env.Now) // the node itself has no replica
 	var wg sync.WaitGroup

@@ -99,7 +99,7 @@ func (n *Node) Status() console.Status {
 func (n *Node) storeStatus() console.Store {
 	u := n.store.Usage()
 	return console.Store{Directory: n.cfg.Store.Dir, LogBytes: n.replica.LogSize(), IndexBytes: int64(u.Disk), RetainedLogBytes: u.Retained,
-		Queues: u.Queues, Messages: int64(u.Messages)}
+		Queues: u.Queues, Messages: int64(u.Messages), History: n.historyStatus()}
 }
 
 // state returns the role of this node, whether it is ready, and the reason if it is not.

@@ -12,7 +12,7 @@ import (
 // was not enqueued. The zero value is no reason. docs/reference/reasons.md lists all reasons.
 type Reason uint8
 
-// The reasons. Metrics and the JSON API use their names, see String.
+// The reasons. Metrics and the JSON API use their names, see String. The log has their numbers.
 const (
 	Acknowledged Reason = iota + 1
 	Skipped

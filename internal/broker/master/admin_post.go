@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -93,7 +94,7 @@ func (b *Broker) senderConn(ctx context.Context, to message.Destination) (*local
 	if err := checkTarget("send", ms.dotted(to)); err != nil {
 		return nil, err
 	}
-	c := ms.internalConn("")
+	c := ms.operatorConn(ctx)
 	operator, _ := ctx.Value(operatorKey{}).(string)
 	c.scheduledBy = byOperator + operator
 	if user := scopeOf(ctx); user != nil {
@@ -122,7 +123,7 @@ func (b *Broker) postCopies(ctx context.Context, all []*message.Message) (int, e
 	if ms == nil {
 		return 0, &broker.Error{Kind: broker.KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
-	c := ms.internalConn("")
+	c := ms.operatorConn(ctx)
 	defer c.Close()
 	sends := make([]outgoing, len(all))
 	for i, m := range all {
@@ -161,4 +162,13 @@ func (c *localConn) sendAll(ctx context.Context, sends []outgoing) (confirmed, l
 		}
 	}
 	return confirmed, leading, cmp.Or(err, refused)
+}
+
+// operatorConn returns an internal connection, whose messages the trace attributes to the user of WithUser.
+func (ms *master) operatorConn(ctx context.Context) *localConn {
+	c := ms.internalConn("")
+	if user := userOf(ctx); user != "" {
+		c.label.Actor().Client = trace.Client{User: user}
+	}
+	return c
 }

@@ -44,7 +44,7 @@ type Discard struct {
 
 type userKey struct{}
 
-// WithUser returns a context that names the user who requests a purge, deletion or removal.
+// WithUser returns a context that names the user who requests an operation, for the bin and the trace.
 func WithUser(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, userKey{}, name)
 }

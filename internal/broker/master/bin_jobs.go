@@ -75,6 +75,7 @@ func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.Qu
 			return c, err
 		}
 		var b store.Batch
+		ms.note(&b, operatorLabel(userOf(ctx)), store.Note{})
 		b.Schedule(job)
 		b.Remove(from.ID, st.Pos)
 		out, err := ms.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) {

@@ -45,6 +45,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 		return Change{}, err
 	}
 	back := newBinRestore(ReviewOf(ctx), q, box)
+	back.actor = operatorLabel(userOf(ctx))
 	defer func() { back.review.Cause = back.cause }()
 	if !back.review.DryRun {
 		box.baseLane()
@@ -247,7 +248,7 @@ func (r *binRestore) moveOf(st *store.Stored, m *message.Message) *dlqMove {
 	if r.mayRepeat || st.Index < r.master.cfg.Store.TermIndex() || st.Seq > r.from.Last {
 		e.Count = max(e.Count, 1) // a consumer may have seen the message or a copy, or its count is still on its way
 	}
-	move := &dlqMove{box: r.box, fromBin: true, entry: e, msg: m, reason: r.reason, bulk: &r.bulkOp, to: dlqTarget{boxes: []*mailbox{r.target}}}
+	move := &dlqMove{box: r.box, fromBin: true, entry: e, msg: m, reason: r.reason, actor: r.actor, bulk: &r.bulkOp, to: dlqTarget{boxes: []*mailbox{r.target}}}
 	move.letter, move.header = r.master.identities.storedAsCopy(m, st.Header, r.target)
 	return move
 }

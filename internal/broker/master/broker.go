@@ -30,6 +30,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -78,13 +79,14 @@ type Config struct {
 	UserIDs         bool // each message names the user who sent it; a sender can never name a user itself
 	NoDurables      bool // durable subscriptions are refused
 
-	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans
-	GCSweep      int           // limit for the destinations that one scan deletes; 0: no limit
-	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
-	TempGrace    time.Duration // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
-	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
-	TraceTerm    *trace.Term   // keeps the history after Stop; may be nil
-	RecoveryID   string        // identifies the cluster's last restore, recovery or promotion; empty: there was none
+	GCPeriod     time.Duration    // time between two scans for inactive destinations; 0: no scans
+	GCSweep      int              // limit for the destinations that one scan deletes; 0: no limit
+	IdleDurables time.Duration    // a durable subscription is deleted after it has been offline for this long; 0: never
+	TempGrace    time.Duration    // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
+	History      *history.History // of the stored messages; nil if the node keeps none
+	TraceBytes   int64            // memory for the message events that the log lacks; 0: 8 MiB; negative: no trace
+	TraceTerm    *trace.Term      // keeps the history after Stop; may be nil
+	RecoveryID   string           // identifies the cluster's last restore, recovery or promotion; empty: there was none
 	Stamp        policy.Stamp
 	Force        Persistence
 

@@ -93,7 +93,7 @@ func (ms *master) newConn(info broker.ConnInfo, out broker.Outlet) *localConn {
 	shared := &connection{master: ms, since: ms.cfg.Now()}
 	shared.Init(ms.host, info, out)
 	shared.main, shared.done = shared.newLine(), make(chan struct{})
-	shared.label = connectionLabel(shared.Info())
+	shared.label = ms.trace.connectionLabel(shared.Info())
 	return shared.main
 }
 

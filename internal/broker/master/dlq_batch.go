@@ -298,6 +298,7 @@ func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 	send := b.send()
 	x.targets = send.targets(nil)
 	if b.at = batch.Len(); b.bin != 0 && b.letter != nil {
+		x.note(batch)
 		send.enqueue(batch)
 		x.header = b.msg.AppendHeader(nil)
 	}

@@ -44,6 +44,7 @@ type exit struct {
 // move but there is no target, log adds nothing, so that the message is not lost.
 func (x *exit) log(b *store.Batch) bool {
 	box, e := x.box, x.entry
+	x.note(b)
 	switch {
 	case e == nil:
 		x.logAll(b)
@@ -67,6 +68,12 @@ func (x *exit) log(b *store.Batch) bool {
 		}
 	}
 	return true
+}
+
+// note tells the history who causes the next operations of a batch, and why.
+func (x *exit) note(b *store.Batch) {
+	hidden := !x.fromBin && x.box.policy().NoHistory
+	x.at = x.box.shard.master.note(b, x.actor, store.Note{At: x.at, Reason: uint8(x.reason), Hidden: hidden, Cause: x.cause})
 }
 
 // logAll adds a purge, or the deletion of the mailbox, to a batch.
@@ -127,7 +134,9 @@ func (x *exit) count(n uint64, stored bool) {
 		box.topicLedger.Add(x.reason, n)
 	}
 	ms.accounts.totals.Add(x.reason, n)
-	ms.trace.exit(x, stored)
+	if !stored { // the history has the others
+		ms.trace.exit(x)
+	}
 	ms.accounts.log.Note(ledger.Subject{Destination: box.dest, Durable: box.durable, Reason: x.reason, InBin: x.bin != 0}, n, x.msg)
 }
 

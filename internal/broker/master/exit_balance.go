@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // accounts holds what the master counts and logs about the messages of all destinations together.
@@ -42,13 +41,10 @@ func (b *mailbox) countRecovered(n uint64) {
 	}
 }
 
-// enqueued records that the store has added a message to the mailbox at seq. It is called in
-// log order. from is the producer's connection, nil if the broker moved the message. at is the
-// time for the trace, or 0 if the caller has not read the clock.
-func (b *mailbox) enqueued(m *message.Message, bare bool, seq store.Seq, from *localConn, at int64) {
+// enqueued records that the store has added a message to the mailbox. It is called in log order.
+func (b *mailbox) enqueued(m *message.Message, bare bool) {
 	b.stats.accept(m, bare)
 	b.countEnqueued()
-	b.shard.master.trace.enqueued(b, m, seq, from, at)
 }
 
 // enqueueVolatile hands a non-persistent message to the mailbox. The shard counts it.

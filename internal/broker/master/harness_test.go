@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
@@ -173,9 +174,11 @@ func newRig(t testing.TB, change func(*Config)) *rig {
 	l := &singleLog{s: st, stop: make(chan struct{})}
 	l.in.init()
 	st.SetLog(l)
+	past := history.Open("history", st, history.Options{FS: memdisk.New(), Retention: 24 * time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Selector: CompileSelector})
+	past.SetLog(l)
 	l.wg.Go(l.run)
 	r := &rig{t: t, log: l, st: st}
-	r.cfg = Config{Name: "b", Store: st, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
+	r.cfg = Config{Name: "b", Store: st, History: past, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}
 	if change != nil {
 		change(&r.cfg)
 	}

@@ -263,6 +263,7 @@ func (f *backfill) flush() error {
 		}
 	}
 	var batch store.Batch
+	ms.note(&batch, nil, store.Note{})
 	for _, e := range f.batch {
 		batch.Enqueue(e)
 	}
@@ -274,7 +275,7 @@ func (f *backfill) flush() error {
 	return ms.proposeThen(ms.ctx, "subscribe", &batch, func(res store.Result, err error) {
 		for i := 0; err == nil && i < len(copies); i++ {
 			if seqs := res.Ops[i].Seqs; len(seqs) > 0 && seqs[0] != 0 {
-				box.enqueued(copies[i], false, seqs[0], nil, 0)
+				box.enqueued(copies[i], false)
 				box.shard.inbox.post(event{kind: evArrive, box: box, msg: copies[i], lane: box.lane(copies[i]), seq: uint64(seqs[0])})
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -97,6 +98,7 @@ func (s *scheduler) removeJob(ctx context.Context, op, id string, n store.JobID,
 			return err
 		}
 		var batch store.Batch
+		ms.note(&batch, operatorLabel(userOf(ctx)), store.Note{Reason: uint8(ledger.Removed)})
 		if !toBin {
 			batch.Fire(store.Fire{Job: n, Due: j.Due})
 		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
@@ -203,6 +205,7 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 		}
 		plan.MoveFrom(j.Due, at)
 		var batch store.Batch
+		ms.note(&batch, operatorLabel(userOf(ctx)), store.Note{Reason: uint8(ledger.Moved)})
 		batch.Fire(store.Fire{Job: n, Due: j.Due, Next: at, Spec: plan.Append(nil)})
 		err = ms.scheduler.jobChange(ctx, op, id, &batch, func() {
 			ms.scheduler.index.addStored(n, j.Header)

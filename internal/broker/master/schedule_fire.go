@@ -437,6 +437,7 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 // propose logs the firing. Its effects are applied in log order.
 func (o *occurrence) propose() {
 	var b store.Batch
+	o.send.loggedAt = o.s.master.note(&b, o.s.c.label, store.Note{})
 	b.Fire(o.fire)
 	defer o.leave()
 	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)

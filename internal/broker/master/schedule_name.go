@@ -83,11 +83,6 @@ func (ids *jobIDs) format(n store.JobID) string {
 	if ids.master.retained.awaitReadable() != nil && ids.master.cfg.RecoveryID != "" {
 		<-ids.master.retained.loaded // also closed when the broker stops
 	}
-	return ids.formatNow(n)
-}
-
-// formatNow is format for a caller that must not wait.
-func (ids *jobIDs) formatNow(n store.JobID) string {
 	if all := ids.endings.Load(); all != nil {
 		for _, e := range slices.Backward(*all) {
 			if n > e.after {

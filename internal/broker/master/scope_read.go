@@ -232,12 +232,14 @@ func (s *Scope) mayEndBranch(b store.Branch) error {
 }
 
 // Trace omits the events and copies in destinations that the user may not read.
-func (s *Scope) Trace(ctx context.Context, id string) (trace.Trace, error) {
-	t, err := s.b.Trace(ctx, id)
+func (s *Scope) Trace(ctx context.Context, q *trace.Query) (trace.Trace, error) {
+	t, err := s.b.Trace(ctx, q)
 	if s.MayRead(everything) == nil {
 		return t, err
 	}
-	t.Events = slices.DeleteFunc(t.Events, func(e trace.Event) bool { return s.MayRead(e.Destination) != nil })
+	forbidden := func(e trace.Event) bool { return s.MayRead(e.Destination) != nil }
+	t.Events, t.Logged = slices.DeleteFunc(t.Events, forbidden), slices.DeleteFunc(t.Logged, forbidden)
+	events := slices.Concat(t.Events, t.Logged)
 	t.Copies = slices.DeleteFunc(t.Copies, func(c trace.StoredCopy) bool {
 		if c.Bin != 0 && c.Destination == asQueue(removedJobs) {
 			return s.MayRead(c.Message.Destination) != nil
@@ -245,7 +247,7 @@ func (s *Scope) Trace(ctx context.Context, id string) (trace.Trace, error) {
 		return s.MayRead(c.Destination) != nil
 	})
 	t.Contexts = slices.DeleteFunc(t.Contexts, func(c trace.Context) bool {
-		hasEvent := slices.ContainsFunc(t.Events, func(e trace.Event) bool { return e.MessageID == "" || e.MessageID == c.MessageID })
+		hasEvent := slices.ContainsFunc(events, func(e trace.Event) bool { return e.MessageID == "" || e.MessageID == c.MessageID })
 		return !hasEvent && !slices.ContainsFunc(t.Copies, func(stored trace.StoredCopy) bool { return stored.Message.JMSMessageID() == c.MessageID })
 	})
 	return t, err

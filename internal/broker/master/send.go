@@ -253,16 +253,18 @@ func (c *localConn) log(o *op, from *localConn) {
 	}
 	b := new(store.Batch)
 	if s.tag.Owner != 0 && len(s.msg.Body) <= store.PartSize {
-		b.Grow(s.msg.Size() + len(s.producer.Name) + len(s.producer.ID)) // Size leaves enough space for the tag, whose addition would otherwise copy the message
+		b.Grow(s.msg.Size() + len(s.producer.Name) + len(s.producer.ID)) // Size leaves enough space for the note and the tag, whose addition would otherwise copy the message
 	}
-	s.addTo(c.master, b)
+	s.addTo(c, b)
 	s.tag.addTo(b)
 	o.bytes, o.applied = s.size, sendApplied
 	c.propose(o, b)
 }
 
-// addTo adds the operations for the message to a batch.
-func (s *outgoing) addTo(ms *master, b *store.Batch) {
+// addTo adds the operations for the message of a sender to a batch.
+func (s *outgoing) addTo(from *localConn, b *store.Batch) {
+	ms := from.master
+	s.loggedAt = ms.note(b, from.label, store.Note{})
 	switch {
 	case s.scheduled != nil:
 		s.schedule(ms, b)
@@ -320,7 +322,6 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 	case s.scheduled != nil:
 		c.master.scheduler.index.add(c.master.scheduler.index.key(s.msg, out.Job))
 		c.master.scheduler.arrived(store.JobPos{Due: s.scheduled.due, ID: out.Job})
-		c.master.trace.scheduled(s.msg, out.Job, c)
 		return nil
 	}
 	c.traceTopics(s)
@@ -344,13 +345,10 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 // that received it.
 func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 	var offline map[*shard][]storedCopy
-	var now int64
 	many := s.stored > store.Width()/16 // 1,024
 	for i, box := range s.boxes[:s.stored] {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {
-			if n++; n == 1 {
-				now = box.shard.master.now()
-			}
+			n++
 			if box.retained != nil {
 				box.retained.arrived(s.msg, store.Pos{Lane: store.Lane(s.lane(i)), Seq: out.Seqs[i]}, s.bodySize())
 				for p := range box.retained.replays {
@@ -358,7 +356,7 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				}
 				continue
 			}
-			box.enqueued(s.msg, s.missing > 0, out.Seqs[i], from, now)
+			box.enqueued(s.msg, s.missing > 0)
 			if many && s.failed == 0 && box.stats.consumers.Load() == 0 {
 				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue

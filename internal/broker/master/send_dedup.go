@@ -255,7 +255,7 @@ var errNumberUsed = errors.New("an earlier message has the same sequence number"
 func (o *op) sendUnchecked() {
 	o.send.producer, o.send.msg = broker.Producer{}, o.c.master.identities.asCopy(o.send.msg)
 	var b store.Batch
-	o.send.addTo(o.c.master, &b)
+	o.send.addTo(o.c, &b)
 	o.send.tag.addTo(&b)
 	o.c.master.propose(&b, o.outcome)
 }

@@ -30,6 +30,7 @@ type outgoing struct {
 	xa        xaStage
 	retain    bool           // the message becomes the retained message of its topic
 	scheduled *scheduledSend // set for a scheduled message, which has no targets yet
+	loggedAt  int64          // the time in the log, which the trace also gives the publication
 
 	sendTargets
 }

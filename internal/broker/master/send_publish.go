@@ -27,7 +27,7 @@ func (c *localConn) publishUnlogged(s *outgoing) {
 
 func (c *localConn) traceTopics(s *outgoing) {
 	for i := range s.topics {
-		c.master.trace.published(s.topics[i].topic, s.msg, c)
+		c.master.trace.published(s.topics[i].topic, s, c)
 	}
 }
 

@@ -300,7 +300,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, fail
 	s.master.handover.countGrowth(box, size)
 	box.countEnqueued()
 	if !box.isTopicSubscriber() { // a topic records one event for all its non-durable subscriptions
-		s.master.trace.enqueued(box, m, 0, from, 0)
+		s.master.trace.enqueued(box, m, from)
 	}
 	e := box.entryAt(queue.Place{Lane: box.lane(m)}, m)
 	if failed > 0 {

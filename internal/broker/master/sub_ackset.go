@@ -55,10 +55,13 @@ func (a *ackSet) size() int {
 
 // remove adds the removal of the stored messages to a batch, and returns their number.
 func (a *ackSet) remove(b *store.Batch) int {
-	n := 0
+	if a.source == nil {
+		return 0
+	}
+	n, x := 0, a.exit(a.outcome, nil)
 	for _, e := range a.entries {
 		if !e.Volatile {
-			x := a.exit(a.outcome, e)
+			x.entry = e
 			x.log(b)
 			n++
 		}

@@ -1,6 +1,8 @@
 package master
 
 import (
+	"sync/atomic"
+
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -9,11 +11,12 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// A tracer records the master's message events in the node's history.
+// A tracer records the message events that the log lacks.
 type tracer struct {
 	master  *master
 	term    *trace.Term
 	enabled bool
+	actors  atomic.Uint64 // numbers the connections for the log
 }
 
 func (t *tracer) init(ms *master) {
@@ -41,16 +44,13 @@ func (t *tracer) add(r *trace.Record) {
 	t.term.Add(r)
 }
 
-func (t *tracer) published(to *topic, m *message.Message, from *localConn) {
-	t.add(&trace.Record{Step: trace.StepPublished, Message: m, Place: to.tracePlace(), Actor: labelOf(from)})
+func (t *tracer) published(to *topic, s *outgoing, from *localConn) {
+	t.add(&trace.Record{Step: trace.StepPublished, Message: s.msg, At: s.loggedAt, Place: to.tracePlace(), Actor: labelOf(from)})
 }
 
-func (t *tracer) scheduled(m *message.Message, job store.JobID, from *localConn) {
-	t.add(&trace.Record{Step: trace.StepScheduled, Message: m, Place: t.placeNamed(m.Destination), Actor: labelOf(from), Cause: t.master.scheduler.ids.formatNow(job)})
-}
-
-func (t *tracer) enqueued(box *mailbox, m *message.Message, seq store.Seq, from *localConn, at int64) {
-	t.add(&trace.Record{Step: trace.StepEnqueued, Message: m, Seq: uint64(seq), At: at, Place: box.tracePlace(), Actor: labelOf(from)})
+// enqueued records the arrival of a non-persistent message.
+func (t *tracer) enqueued(box *mailbox, m *message.Message, from *localConn) {
+	t.add(&trace.Record{Step: trace.StepEnqueued, Message: m, Place: box.tracePlace(), Actor: labelOf(from)})
 }
 
 func (t *tracer) notEnqueued(why ledger.Reason, place *trace.Label, m *message.Message, from *localConn) {
@@ -62,22 +62,16 @@ func (t *tracer) delivered(d *delivery, m *message.Message) {
 	if d.Redelivered {
 		r.Step = trace.StepRedelivered
 	}
-	_, r.Seq = d.Number()
-	r.Earlier = r.Seq != 0 && r.Seq <= d.source.box.recoveredTail
+	_, seq := d.Number()
+	r.Stored = seq != 0
 	t.add(&r)
 }
 
-func (t *tracer) exit(x *exit, stored bool) {
-	r := trace.Record{Step: trace.StepLeft, Message: x.msg, At: x.at, Place: x.box.tracePlace(), Actor: x.actor, Reason: x.reason, Cause: x.cause}
-	switch {
-	case x.entry == nil && stored:
-		r.Step = trace.StepAllStoredLeft
-	case x.entry == nil:
-		r.Step = trace.StepAllVolatileLeft
-	case stored:
-		r.Seq = x.entry.Seq
-	default:
-		r.ID = x.entry.Trace
+// exit records the exit of non-persistent messages.
+func (t *tracer) exit(x *exit) {
+	r := trace.Record{Step: trace.StepAllLeft, Message: x.msg, At: x.at, Place: x.box.tracePlace(), Actor: x.actor, Reason: x.reason, Cause: x.cause}
+	if x.entry != nil {
+		r.Step, r.ID = trace.StepLeft, x.entry.Trace
 	}
 	t.add(&r)
 }
@@ -98,7 +92,7 @@ func (t *tracer) placeNamed(d message.Destination) *trace.Label {
 	case topic != nil:
 		return topic.tracePlace()
 	}
-	if t.master.policy(d).NoTrace {
+	if t.master.policy(d).Untraced() {
 		return nil
 	}
 	return t.place(d, nil)
@@ -109,12 +103,12 @@ func operatorLabel(user string) *trace.Label {
 	if user == "" {
 		return nil
 	}
-	return trace.Actor(trace.Client{User: user})
+	return trace.Actor(trace.Client{User: user}, 0)
 }
 
 // connectionLabel returns the label of a connection.
-func connectionLabel(info *broker.ConnInfo) *trace.Label {
-	return trace.Actor(trace.Client{Connection: info.ID, ClientID: info.ClientID, User: info.User, Protocol: info.Protocol, Remote: info.Remote})
+func (t *tracer) connectionLabel(info *broker.ConnInfo) *trace.Label {
+	return trace.Actor(trace.Client{Connection: info.ID, ClientID: info.ClientID, User: info.User, Protocol: info.Protocol, Remote: info.Remote}, t.actors.Add(1))
 }
 
 // labelOf returns the label of a connection, which may be nil.
@@ -127,7 +121,7 @@ func labelOf(c *localConn) *trace.Label {
 
 // tracePlace returns the label of the mailbox, or nil if its messages are not traced.
 func (b *mailbox) tracePlace() *trace.Label {
-	if b.label == nil || b.policy().NoTrace {
+	if b.label == nil || b.policy().Untraced() {
 		return nil
 	}
 	return b.label
@@ -135,7 +129,7 @@ func (b *mailbox) tracePlace() *trace.Label {
 
 // tracePlace returns the label of the topic, or nil if its messages are not traced.
 func (t *topic) tracePlace() *trace.Label {
-	if t.label == nil || t.policy().NoTrace {
+	if t.label == nil || t.policy().Untraced() {
 		return nil
 	}
 	return t.label

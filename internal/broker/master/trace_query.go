@@ -5,38 +5,52 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// traceSearch is the time limit for the search of the store.
-const traceSearch = 5 * time.Second
+// The time limits for the search of the history, and for that of the store.
+const (
+	historySearch = 20 * time.Second
+	traceSearch   = 5 * time.Second
+)
 
-// Trace returns the history and the stored copies of the messages with a JMSMessageID. The
-// prefixes that JMS adds to an AMQP message id may be left out. If id is a W3C trace id or a
-// traceparent, the result also covers the messages of that distributed trace.
-func (b *Broker) Trace(ctx context.Context, id string) (trace.Trace, error) {
+// Trace returns the events and the stored copies of the messages that q selects. It extends q by their ids.
+func (b *Broker) Trace(ctx context.Context, q *trace.Query) (t trace.Trace, err error) {
 	const op = "trace message"
 	ms := b.current()
 	if ms == nil {
-		return trace.Trace{}, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
+		return t, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	if id == "" {
-		return trace.Trace{}, broker.Errorf(broker.KindInvalidArgument, op, "the message id is empty")
+	if ms.cfg.History != nil && ms.trace.enabled {
+		ms.trace.searchHistory(ctx, q, &t)
 	}
 	ctx, cancel := context.WithTimeout(ctx, traceSearch)
 	defer cancel()
-	search := copySearch{master: ms, query: trace.NewQuery(id)}
-	t, err := ms.trace.term.Query(search.query, func() ([]trace.StoredCopy, bool, error) {
-		complete, err := search.run(ctx)
-		return search.found, complete, err
-	})
+	search := copySearch{master: ms, query: q}
+	complete, err := search.run(ctx)
 	if err != nil {
 		return t, &broker.Error{Kind: broker.KindInternal, Op: op, Err: err}
 	}
+	t.AddCopies(q, search.found, complete)
+	ms.trace.term.Query(q, &t)
 	return t, nil
+}
+
+func (t *tracer) searchHistory(ctx context.Context, q *trace.Query, result *trace.Trace) {
+	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(historySearch))
+	defer cancel()
+	ms := t.master
+	found := ms.cfg.History.Search(ctx, q.Search)
+	found.Steps = slices.DeleteFunc(found.Steps, func(s history.Step) bool {
+		return ms.policy(trace.DestinationOf(&s)).Untraced()
+	})
+	result.AddLogged(q, &found, ms.scheduler.ids.format)
+	result.LoggedSince = ms.cfg.History.Status().Since
 }
 
 // A copySearch reads the headers of the stored messages to find the copies of one message.

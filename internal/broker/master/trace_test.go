@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -18,8 +19,11 @@ import (
 func (r *rig) trace(id string) trace.Trace {
 	r.t.Helper()
 	r.quiet()
-	t, err := r.b.Trace(r.t.Context(), id)
+	t, err := r.b.Trace(r.t.Context(), trace.NewQuery(id))
 	r.must(err)
+	t.Events = trace.Merge(t.Events, t.Logged, func(e *trace.Event) trace.Moment {
+		return trace.Moment{At: e.At, Kind: e.Kind, Place: e.Destination.String()}
+	})
 	return t
 }
 
@@ -61,7 +65,7 @@ func TestTraceFollowsEveryCopy(t *testing.T) {
 	r.wantEvents("ID:unknown")
 
 	r.failover()
-	r.wantEvents("ID:4")
+	r.wantEvents("ID:4", "enqueued q producer", "left q rejected", "enqueued ActiveMQ.DLQ", "left ActiveMQ.DLQ operator purged")
 	trace := r.trace("ID:4")
 	if len(trace.Copies) != 1 || !trace.SearchComplete || trace.Copies[0].Bin == 0 || trace.Copies[0].DeadLetter != "no such customer" || trace.Copies[0].Message.Original != q {
 		t.Errorf("want one dead letter in the bin, got %+v", trace)
@@ -69,7 +73,7 @@ func TestTraceFollowsEveryCopy(t *testing.T) {
 	consumer = r.connect("next")
 	consumer.subscribe(broker.Spec{Destination: q})
 	ack(t, consumer.expect("5")[0], false)
-	r.wantEvents("ID:5", "redelivered q next", "left q next acknowledged")
+	r.wantEvents("ID:5", "enqueued q producer", "redelivered q next", "left q next acknowledged")
 	if copies := r.trace("ID:1").Copies; len(copies) != 2 {
 		t.Errorf("want two stored copies, got %+v", copies)
 	}
@@ -102,7 +106,7 @@ func TestTraceOfScheduledAndAMQPMessages(t *testing.T) {
 	r.wantEvents("order-7", "enqueued q a")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if trace, err := r.b.Trace(ended, "order-7"); err != nil || trace.SearchComplete {
+	if trace, err := r.b.Trace(ended, trace.NewQuery("order-7")); err != nil || trace.SearchComplete {
 		t.Errorf("an interrupted search is reported as complete: %+v, %v", trace, err)
 	}
 }
@@ -117,8 +121,9 @@ func TestTraceIsBounded(t *testing.T) {
 
 func TestTraceCanBeDisabled(t *testing.T) {
 	for name, change := range map[string]func(*Config){
-		"broker": func(c *Config) { c.TraceBytes = -1 },
-		"policy": withPolicy(func(p *policy.Policy) { p.NoTrace = true }),
+		"broker":  func(c *Config) { c.TraceBytes = -1 },
+		"history": withPolicy(func(p *policy.Policy) { p.NoHistory = true }),
+		"policy":  withPolicy(func(p *policy.Policy) { p.NoTrace = true }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, change)
@@ -127,6 +132,49 @@ func TestTraceCanBeDisabled(t *testing.T) {
 				t.Errorf("want no event and one copy, got %+v", trace)
 			}
 		})
+	}
+}
+
+func TestTraceNamesOperators(t *testing.T) {
+	r, q := newRig(t, withBin), queueNamed("q")
+	as := func(user string) context.Context { return WithUser(t.Context(), user) }
+	restore := func() {
+		_, err := r.b.RestoreFromBin(as("restorer"), r.b.InBin()[0].ID)
+		r.must(err)
+	}
+	_, err := r.b.Post(as("poster"), persistent(q, "1"))
+	r.must(err)
+	_, err = r.b.Move(as("mover"), "q", Selection{ID: "ID:1"}, queueNamed("p"))
+	r.must(err)
+	r.must(r.b.Purge(as("purger"), "p"))
+	restore()
+	r.failover()
+	r.wantEvents("ID:1", "enqueued q poster", "left q mover moved", "enqueued p mover", "left p purger purged", "enqueued p restorer")
+
+	r.connect("a").send(persistent(q, "2").With(propDelay, int64(3_600_000)), nil)
+	r.must(r.b.Reschedule(as("planner"), "ID:2", time.Now().Add(2*time.Hour)))
+	r.must(r.b.RemoveJob(as("canceller"), "ID:2"))
+	restore()
+	r.wantEvents("ID:2", "scheduled q a", "scheduled q planner", "left q canceller removed", "scheduled q restorer")
+}
+
+func TestTraceByCorrelationID(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	a := r.connect("a")
+	for id, correlation := range map[string]string{"request": "order-17", "reply": "ID:request"} {
+		m := persistent(queueNamed(id), id)
+		m.CorrelationID = correlation
+		a.send(m, nil)
+	}
+	a.sends(q, 1, 1)
+	a.subscribe(broker.Spec{Destination: queueNamed("request")})
+	ack(t, a.expect("request")[0], false)
+	for _, name := range []string{"order-17", "ID:request"} {
+		r.wantEvents(name, "enqueued request a", "delivered request a", "left request a acknowledged")
+	}
+	found, err := r.b.Trace(t.Context(), trace.NewCorrelationQuery("ID:request"))
+	if err != nil || len(found.Logged) != 1 || found.Logged[0].MessageID != "ID:reply" || len(found.Copies) != 1 {
+		t.Errorf("want the pending reply, got %+v, %v", found, err)
 	}
 }
 
@@ -171,7 +219,7 @@ func TestTraceContext(t *testing.T) {
 	}
 
 	r.failover()
-	r.wantContexts(testTraceID, third) // only the store has the dead letter
+	r.wantContexts(testTraceID, first, third)
 	b := r.connect("b")
 	b.subscribe(broker.Spec{Destination: sharedDLQ})
 	ack(t, b.expect("3")[0], false)

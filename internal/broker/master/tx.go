@@ -293,7 +293,8 @@ func (t *transaction) Commit(done func(error)) {
 	defer g.leave()
 	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Seen) }}
 	sends := g.sends
-	b := g.log(c.master)
+	b := new(store.Batch)
+	g.log(c, b)
 	rejected.log(c.master, b)
 	for i := range sends {
 		if s := &sends[i]; s.logged() {
@@ -320,15 +321,14 @@ func (t *transaction) Commit(done func(error)) {
 	c.propose(o, b)
 }
 
-// log returns a batch with the admitted sends, followed by the acknowledgements.
-func (g *txWork) log(ms *master) *store.Batch {
-	b := new(store.Batch)
+// log adds the admitted sends of a connection to an empty batch, followed by the acknowledgements.
+func (g *txWork) log(from *localConn, b *store.Batch) {
 	if g.bytes > largeTransaction {
 		b.Grow(int(g.bytes))
 	}
 	for i := range g.sends {
 		if s := &g.sends[i]; s.logged() {
-			s.addTo(ms, b)
+			s.addTo(from, b)
 			if g.bytes > largeTransaction {
 				s.unload()
 			}
@@ -339,7 +339,6 @@ func (g *txWork) log(ms *master) *store.Batch {
 			a.remove(b)
 		}
 	}
-	return b
 }
 
 // largeTransaction is the size in bytes above which a commit releases the message bodies as soon as

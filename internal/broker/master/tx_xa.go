@@ -181,8 +181,9 @@ func (t *transaction) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	if err := t.admit(g); err != nil {
 		return nil, err
 	}
-	b := g.log(ms)
+	b := new(store.Batch)
 	b.Prepare(x, ms.now())
+	g.log(t.c, b)
 	return b, nil
 }
 

@@ -56,6 +56,9 @@ func (bs *branches) findLateCopies(op string, sends []outgoing, tx *transaction,
 
 // log adds the copies to an empty batch. The caller must release the bytes in flight.
 func (all lateCopies) log(ms *master, b *store.Batch) (inFlight int64) {
+	if len(all) > 0 {
+		ms.note(b, nil, store.Note{})
+	}
 	for i := range all {
 		s := &all[i].send
 		s.enqueue(b)

@@ -81,7 +81,8 @@ type Policy struct {
 
 	Advise Advise
 
-	NoTrace bool `attr:"disableMessageTrace"` // the history of message events leaves this destination out
+	NoTrace   bool `attr:"disableMessageTrace"`   // the trace leaves this destination out
+	NoHistory bool `attr:"disableMessageHistory"` // its consumed messages cannot be read again
 }
 
 // MemoryLimit returns PendingBytes as an upper limit. If it is 0, only the broker's memory limit
@@ -212,3 +213,6 @@ func (p *Policy) DelayBefore(n uint32) int64 {
 	}
 	return l.Delay(n)
 }
+
+// Untraced reports whether the trace leaves the destination out.
+func (p *Policy) Untraced() bool { return p.NoTrace || p.NoHistory }

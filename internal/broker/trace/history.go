@@ -1,8 +1,10 @@
-// Package trace keeps the recent history of messages in memory, so that an operator can ask what
-// happened to one of them.
+// Package trace tells an operator what happened to a message.
 //
-// A node has one [History], with a [Term] for each time that it was master. The master calls [Term.Add]
-// for each step of each message, which usually allocates nothing. [Term.Query] and [History.Search]
+// The arrivals and exits of stored messages come from package history, which derives them from the log. This package
+// keeps the events that the log lacks in memory: deliveries, publications, and all steps of non-persistent messages.
+//
+// A node has one [History] of those, with a [Term] for each time that it was master. The master calls [Term.Add]
+// for each event, which usually allocates nothing. [Term.Query] and [History.Search]
 // read the whole history. When the history reaches its limit, it discards its oldest events.
 package trace
 

@@ -21,7 +21,7 @@ func TestLongNamesCountAgainstTheLimit(t *testing.T) {
 	const limit = 128 << 10
 	term, place := begunTerm(limit), topicPlace()
 	for i := range 100 {
-		term.Add(&Record{Place: place, Actor: Actor(Client{ClientID: fmt.Sprint(i, strings.Repeat("c", 10_000))})})
+		term.Add(&Record{Place: place, Actor: Actor(Client{ClientID: fmt.Sprint(i, strings.Repeat("c", 10_000))}, 0)})
 	}
 	if bytes := term.history.bytes; bytes > 3*limit || !term.truncated {
 		t.Errorf("the history has %d bytes with a limit of %d", bytes, limit)
@@ -48,7 +48,7 @@ func TestContextsCountAgainstTheLimit(t *testing.T) {
 }
 
 func TestAddDoesNotAllocate(t *testing.T) {
-	term, place, actor := begunTerm(1<<20), topicPlace(), Actor(Client{User: "u"})
+	term, place, actor := begunTerm(1<<20), topicPlace(), Actor(Client{User: "u"}, 0)
 	m := &message.Message{ID: "ID:1"}
 	add := func() { term.Add(&Record{Step: StepEnqueued, Message: m, Place: place, Actor: actor}) }
 	if n := testing.AllocsPerRun(chunkRecords/2, add); n != 0 {

@@ -7,27 +7,44 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/history"
 )
 
-// A Query selects messages by their message id or their trace id.
+// A Query selects messages by their message id, their trace id or their correlation id.
 type Query struct {
-	ids     []string // the spellings of one JMSMessageID
-	traceID string   // may be empty
-	texts   [][]byte // the encoded header of each selected message contains one of these
+	history.Search
+	Related []string // the JMSMessageIDs of the messages that were found by another name
+
+	texts [][]byte // the encoded header of each selected message contains one of these
 }
 
-// NewQuery returns the query for the names of one message. A name is a JMSMessageID, with or
-// without the prefixes that JMS adds to an AMQP message id, a W3C trace id or a traceparent.
-func NewQuery(names ...string) *Query {
-	q := new(Query)
-	for _, name := range names {
-		ids, more := Spellings(name)
-		q.ids, q.texts = append(q.ids, ids...), append(q.texts, more...)
-		if id := message.ParseTraceID(name); id != "" && q.traceID == "" {
-			q.traceID, q.texts = id, append(q.texts, []byte(id))
-		}
+// NewQuery returns the query for a name. That is a JMSMessageID, with or without the prefixes that JMS adds to an AMQP
+// message id, or a W3C trace id or traceparent. If no message has that id, the name is a correlation id.
+func NewQuery(name string) *Query {
+	q := NewCorrelationQuery(name)
+	if q.IDs, q.TraceID = slices.Clone(q.CorrelationIDs), message.ParseTraceID(name); q.TraceID != "" {
+		q.texts = append(q.texts, []byte(q.TraceID))
 	}
 	return q
+}
+
+// NewCorrelationQuery returns the query for a correlation id alone.
+func NewCorrelationQuery(id string) *Query {
+	q := new(Query)
+	q.CorrelationIDs, q.texts = Spellings(id)
+	return q
+}
+
+// include adds a message that the query has found, and returns its Event.MessageID.
+func (q *Query) include(id string, correlated bool, c message.TraceContext) string {
+	list, shown := &q.IDs, "" // the caller may have given the id that the broker assigned
+	if correlated || c.Parent != "" && c.TraceID() == q.TraceID {
+		list, shown = &q.Related, id
+	}
+	if len(*list) < 2*MaxContexts && !slices.Contains(*list, id) {
+		*list = append(*list, id)
+	}
+	return shown
 }
 
 // Spellings returns the JMSMessageIDs that a user may mean by id, because clients show the same
@@ -55,7 +72,7 @@ func Spellings(id string) (ids []string, texts [][]byte) {
 func HasID(m *message.Message, id string) bool { return m.ID == id || m.JMSMessageID() == id }
 
 func (q *Query) selects(c *Context) bool {
-	return c.TraceID == q.traceID || slices.Contains(q.ids, c.MessageID)
+	return c.TraceID == q.TraceID || slices.Contains(q.IDs, c.MessageID) || slices.Contains(q.Related, c.MessageID)
 }
 
 // Decode returns the message of an encoded header if the query selects it, and otherwise nil.
@@ -64,39 +81,37 @@ func (q *Query) Decode(header []byte) (*message.Message, error) {
 		return nil, nil
 	}
 	m, err := message.DecodeHeader(header)
-	if err != nil || !q.selectsMessage(m) {
+	if err != nil {
 		return nil, err
+	}
+	if selected, _ := q.Selects(m); !selected {
+		return nil, nil
 	}
 	return m, nil
 }
 
-// selectsMessage reports whether a message has one of the ids, or the trace id.
-func (q *Query) selectsMessage(m *message.Message) bool {
-	if c, ok := contextOf(m); ok && q.selects(&c) {
-		return true
+// AddCopies adds the stored copies that q has selected, and extends q by their ids.
+func (t *Trace) AddCopies(q *Query, copies []StoredCopy, complete bool) {
+	correlates := func(c StoredCopy) bool {
+		_, correlated := q.Selects(c.Message)
+		return correlated
 	}
-	return slices.ContainsFunc(q.ids, func(id string) bool { return HasID(m, id) })
+	if slices.ContainsFunc(copies, func(c StoredCopy) bool { return !correlates(c) }) {
+		copies = slices.DeleteFunc(copies, correlates)
+	}
+	for i, c := range copies {
+		traced, _ := message.TraceContextOf(c.Message)
+		copies[i].MessageID = q.include(c.Message.JMSMessageID(), correlates(c), traced)
+	}
+	t.Copies, t.SearchComplete = copies, complete
 }
 
-// Query returns the events in this term of the messages that q selects, together with the copies that
-// search finds in the store. It may add an id to q.
-func (t *Term) Query(q *Query, search func() (copies []StoredCopy, complete bool, err error)) (Trace, error) {
+// Query adds the events in this term of the messages that q selects to a trace.
+func (t *Term) Query(q *Query, result *Trace) {
 	chunks, term := t.snapshot()
-	result := term.Trace
-	copies, complete, err := search()
-	if err != nil {
-		return result, err
-	}
-	result.Copies, result.SearchComplete = copies, complete
-	// The history is indexed by JMSMessageID. If the caller gave the id that the broker assigned,
-	// a stored copy has the JMSMessageID.
-	if i := slices.IndexFunc(copies, func(c StoredCopy) bool { return slices.Contains(q.ids, c.Message.ID) }); i >= 0 {
-		result.Alias = copies[i].Message.JMSMessageID()
-		q.ids = append(q.ids, result.Alias)
-	}
 	result.findContexts(q, chunks)
-	result.Events, result.Omitted = q.filter(result.Contexts).events(chunks)
-	return result, nil
+	events, omitted := q.filter(result.Contexts).events(chunks)
+	result.Since, result.Events, result.Omitted, result.Query = term.Since, events, omitted, *q
 }
 
 // TermEvents is the result of a search in one Term. Its Trace has no copies.
@@ -105,39 +120,17 @@ type TermEvents struct {
 	ID, Previous uint64
 	Until        time.Time // of the last event of any message
 	Truncated    bool      // the events before Since were discarded
-	Pending      []PendingCopy
 }
 
-// A PendingCopy is a stored copy that has not left by the end of a term.
-type PendingCopy struct {
-	Place     string // identifies the queue or subscription
-	Seq       uint64
-	MessageID string // see Event
-}
-
-// Search returns the events of a message in each term, or only in the term with the given id. ids are
-// names of the message, as for NewQuery. pending comes from the result for the preceding term.
-func (h *History) Search(ids []string, term uint64, pending []PendingCopy) (all []TermEvents) {
-	query := NewQuery(ids...)
+// Search returns the events of some messages in each term.
+func (h *History) Search(q *Query) (all []TermEvents) {
 	h.mu.Lock()
 	terms := slices.Clone(h.terms)
 	h.mu.Unlock()
 	for _, t := range terms {
-		if term != 0 && t.id != term {
-			continue
-		}
 		chunks, e := t.snapshot()
-		e.findContexts(query, chunks)
-		f := query.filter(e.Contexts)
-		e.Pending = f.inherit(pending, chunks)
-		e.Events, e.Omitted = f.events(chunks)
-		for place, copies := range f.open {
-			for _, c := range copies {
-				if c.seq != 0 && len(e.Pending) < MaxCopies {
-					e.Pending = append(e.Pending, PendingCopy{place.key(), c.seq, c.id})
-				}
-			}
-		}
+		e.findContexts(q, chunks)
+		e.Events, e.Omitted = q.filter(e.Contexts).events(chunks)
 		all = append(all, e)
 	}
 	return all

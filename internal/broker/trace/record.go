@@ -1,7 +1,6 @@
 package trace
 
 import (
-	"fmt"
 	"hash/maphash"
 	"strings"
 	"time"
@@ -17,18 +16,17 @@ type Record struct {
 	Step    Step
 	Message *message.Message // nil if the message is not in memory
 	ID      uint64           // the Hash of the JMSMessageID if Message is nil, or 0 if that is not known
-	Seq     uint64           // sequence number of a stored message in its mailbox; 0 for a non-persistent message
+	Stored  bool             // the delivered message is in the store
 	At      int64            // milliseconds since 1970
 	Place   *Label           // must not be nil
 	Actor   *Label           // nil for the broker itself
 	Reason  ledger.Reason
 	Cause   string
-	Earlier bool // a previous master has enqueued the message
 }
 
 // Add appends a record to the history. It keeps neither r nor its message.
 func (t *Term) Add(r *Record) {
-	rec := entry{id: r.ID, seq: r.Seq, at: r.At, kind: r.Step, why: r.Reason}
+	rec := entry{id: r.ID, stored: r.Stored, at: r.At, kind: r.Step, why: r.Reason}
 	var tc Context
 	var hasContext bool
 	if r.Message != nil {
@@ -57,26 +55,24 @@ type Step uint8
 // The steps.
 const (
 	StepPublished Step = iota
-	StepScheduled
 	StepEnqueued
 	StepNotEnqueued
 	StepDelivered
 	StepRedelivered
 	StepLeft
-	StepAllStoredLeft   // applies to every stored message that was in the destination
-	StepAllVolatileLeft // applies to every non-persistent message that was in the destination
+	StepAllLeft // applies to every non-persistent message that was in the destination
 )
 
 // recordsContext reports whether an event can be the first one of a message in the history.
 func (r *Record) recordsContext() bool {
-	return r.Earlier || r.Step != StepDelivered && r.Step != StepLeft
+	return !r.Stored && r.Step != StepDelivered && r.Step != StepLeft
 }
 
 // A Label names a destination, a client or a cause. It keeps no mailbox or connection alive.
 type Label struct {
 	destination message.Destination
 	durable     *store.Subscription
-	client      Client
+	actor       store.Actor
 	cause       string
 
 	serial uint64 // serial number of the last chunk that has the label; guarded by History.mu
@@ -89,24 +85,26 @@ func Place(d message.Destination, durable *store.Subscription) *Label {
 	return &Label{destination: d, durable: durable}
 }
 
-// Actor returns a label for a client or an operator.
-func Actor(c Client) *Label { return &Label{client: c} }
+// Actor returns a label for a client or an operator. See store.Actor for the number.
+func Actor(c Client, number uint64) *Label {
+	return &Label{actor: store.Actor{Client: c, Number: number}}
+}
+
+// Actor returns the client or operator of a label for the log's notes, or nil if l is nil.
+func (l *Label) Actor() *store.Actor {
+	if l == nil {
+		return nil
+	}
+	return &l.actor
+}
 
 func (l *Label) size() int {
-	c := &l.client
+	c := &l.actor
 	n := int(unsafe.Sizeof(*l)) + len(l.destination.Name) + len(l.cause) + len(c.Connection) + len(c.ClientID) + len(c.User) + len(c.Remote)
 	if d := l.durable; d != nil {
 		n += len(d.Client) + len(d.Name) + len(d.Selector)
 	}
 	return n
-}
-
-// key names the place of a label on every node.
-func (l *Label) key() string {
-	if d := l.durable; d != nil {
-		return fmt.Sprintf("%q %q", d.Client, d.Name)
-	}
-	return fmt.Sprintf("%q", l.destination.String())
 }
 
 // seed hashes message ids. The hashes never leave the process.
@@ -133,14 +131,14 @@ type chunk struct {
 // An entry is the stored form of a Record. Every message adds entries, so an entry is only 32 bytes,
 // and has no pointers for the garbage collector to scan. It refers to labels by their index in its chunk.
 type entry struct {
-	id    uint64 // hash of the JMSMessageID; 0: the message was not in memory, see seq
-	seq   uint64 // sequence number of a stored message in its mailbox; 0 for a non-persistent message
-	at    int64  // milliseconds since 1970
-	place uint16 // the destination
-	actor uint16
-	cause uint16
-	kind  Step
-	why   ledger.Reason
+	id     uint64 // hash of the JMSMessageID, or 0
+	at     int64  // milliseconds since 1970
+	place  uint16 // the destination
+	actor  uint16
+	cause  uint16
+	kind   Step
+	why    ledger.Reason
+	stored bool
 }
 
 // isFull reports whether the chunk has all its entries, or whether labels and contexts have made it too large.
@@ -154,7 +152,7 @@ func (c *chunk) event(rec *entry) Event {
 	place := c.labels[rec.place]
 	e := Event{At: time.UnixMilli(rec.at), Kind: kinds[rec.kind], Destination: place.destination, Durable: place.durable, Reason: rec.why}
 	if actor := c.labels[rec.actor]; actor != nil {
-		e.Client = actor.client
+		e.Client = actor.actor.Client
 	}
 	if cause := c.labels[rec.cause]; cause != nil {
 		e.Cause = cause.cause

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -19,23 +20,29 @@ const (
 // A Trace is the history of a message and the list of its stored copies. Messages with the same id
 // share one trace.
 type Trace struct {
-	// Events come from the master's current term, the oldest first. A History has the earlier ones.
+	// Events come from the memory of the master's current term, the oldest first. A History has the earlier ones.
 	Events []Event
-	// Since is the start of the history. Earlier events are not known. It is zero if tracing is off.
+	// Since is the start of Events. It is zero if tracing is off.
 	Since time.Time
-	// Omitted is the number of events that were left out, between the first and the last 500.
-	Omitted int
+	// Logged are the arrivals and exits of stored messages, the oldest first. See Merge.
+	Logged []Event
+	// Gaps are the periods that Logged lacks.
+	Gaps []history.Gap
+	// LoggedSince is the start of the period that the master's own history covers. It is zero if there is no history.
+	LoggedSince time.Time
+	// Omitted and LoggedOmitted are the numbers of events that were left out, between the first and the last 500.
+	Omitted, LoggedOmitted int
 
 	// Copies are the copies that the store has now. They survive a failover.
 	Copies []StoredCopy
 	// SearchComplete is false if the search for Copies reached its time or size limit.
 	SearchComplete bool
-	// Alias is the JMSMessageID of a copy that was found by the id that the broker assigned.
-	Alias string
+	// Query selects the same messages in the memory of another node.
+	Query Query
 
 	// Contexts are the distinct W3C trace contexts of the messages, from the history and the copies.
 	Contexts []Context
-	// MoreContexts is true if Contexts reached its limit. Events then lacks the remaining messages.
+	// MoreContexts is true if more than MaxContexts messages match. Events then lacks the remaining messages.
 	MoreContexts bool
 }
 
@@ -54,9 +61,9 @@ const (
 )
 
 var kinds = [...]Kind{
-	StepPublished: Published, StepScheduled: Scheduled, StepEnqueued: Enqueued, StepNotEnqueued: NotEnqueued,
+	StepPublished: Published, StepEnqueued: Enqueued, StepNotEnqueued: NotEnqueued,
 	StepDelivered: Delivered, StepRedelivered: Redelivered,
-	StepLeft: Left, StepAllStoredLeft: Left, StepAllVolatileLeft: Left,
+	StepLeft: Left, StepAllLeft: Left,
 }
 
 // An Event is one step in the life of a message.
@@ -68,13 +75,11 @@ type Event struct {
 	Client      Client
 	Reason      ledger.Reason
 	Cause       string // further detail, such as the cause of a dead letter
-	MessageID   string // the JMSMessageID, if the message was selected by its trace id
+	MessageID   string // the JMSMessageID, if the message was selected by its trace id or correlation id
 }
 
 // A Client identifies a connection. An operator has only User. The zero value is the broker itself.
-type Client struct {
-	Connection, ClientID, User, Protocol, Remote string
-}
+type Client = store.Client
 
 // A StoredCopy is a copy of a message in the replicated store.
 type StoredCopy struct {
@@ -87,11 +92,12 @@ type StoredCopy struct {
 	Bin         uint64              // the Discard.ID, if the copy is in the bin
 	Job         string              // the job id, if the copy is a scheduled message
 	Due         time.Time           // due time of a scheduled message
+	MessageID   string              // as in Event
 }
 
 // MaxContexts is the maximum number of contexts in one Trace, and so the maximum number of
 // messages that a trace id selects.
-const MaxContexts = 100
+const MaxContexts = history.MaxFound
 
 // A Context is the W3C trace context of a message.
 type Context struct {

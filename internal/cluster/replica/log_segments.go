@@ -13,3 +13,6 @@ func (n *Node) LinkSegments(lo, hi wal.Index, dir string) ([]wal.LinkedSegment, 
 func (n *Node) LocateEntry(i wal.Index) (data []byte, offset int64, err error) {
 	return n.wal.Locate(i)
 }
+
+// Lender lends the files of the log. See [wal.Lender].
+func (n *Node) Lender() wal.Lender { return n.wal.Lender() }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -19,20 +18,25 @@ import (
 // traceRoutes are the routes that show what happened to messages. They require the same role as
 // browsing.
 var traceRoutes = []route{
-	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "The JMSMessageID, the message-id of an AMQP message, or a W3C trace id or traceparent."}}, nil, Trace{}, traceMessage},
+	{"GET", "/trace", "trace a message", model.Monitor, traceParameters, nil, Trace{}, traceMessage},
 	{"POST", "/trace/history", "search the events in this node's memory, as the master does for a trace", model.Monitor, nil, HistoryQuery{}, []HistoryTerm{}, traceHistory},
 	{"GET", "/reasons", "list the reasons that balances and traces use", model.Monitor, nil, nil, []ExitReason{}, exitReasons},
 	{"GET", "/subscription", "show a durable subscription", model.Monitor, subscriptionParameters, nil, Subscription{}, showSubscription},
 }
 
-// A Trace shows what happened to the messages with one message id or W3C trace id. An empty trace
+var traceParameters = []parameter{
+	{"id", "string", "The JMSMessageID, the message-id of an AMQP message, or a W3C trace id or traceparent. If no message has that id, it is a correlation id."},
+	{"correlationId", "string", "A correlation id, instead of id."},
+}
+
+// A Trace shows what happened to the messages with one message id, W3C trace id or correlation id. An empty trace
 // does not prove that no such message existed: see Notes.
 type Trace struct {
 	ID             string         `json:"id"`
-	Events         []TraceEvent   `json:"events"`          // from the memory of all running nodes, oldest first
+	Events         []TraceEvent   `json:"events"`          // oldest first
 	Since          *time.Time     `json:"since,omitempty"` // the start of the history; nil if the history is disabled
 	HistoryMissing bool           `json:"historyMissing"`  // a part of the history is missing; Notes says which
-	HistoryLost    bool           `json:"historyLost"`     // a missing part is newer than all events that usage.traceLimit has discarded
+	HistoryLost    bool           `json:"historyLost"`     // a missing part is newer than all events that the limits have discarded
 	Omitted        int            `json:"omitted"`         // events that were left out of the middle of Events
 	Copies         []StoredCopy   `json:"copies"`          // the copies that are currently in the replicated store
 	SearchComplete bool           `json:"searchComplete"`  // false: Copies may be incomplete
@@ -64,7 +68,7 @@ type TraceEvent struct {
 	Reason      string       `json:"reason,omitempty"` // set if Kind is not_enqueued or left
 	Description string       `json:"description,omitempty"`
 	Cause       string       `json:"cause,omitempty"`     // why the message was dead-lettered or skipped, or the job id of a scheduled message
-	MessageID   string       `json:"messageId,omitempty"` // set if the request has a W3C trace id
+	MessageID   string       `json:"messageId,omitempty"` // set if a W3C trace id or a correlation id has selected the message
 }
 
 // A TraceClient identifies the client connection that caused an event. If an operator caused the
@@ -89,7 +93,7 @@ type StoredCopy struct {
 	Job      string     `json:"job,omitempty"`   // the job id of a scheduled message
 	Due      *time.Time `json:"due,omitempty"`
 
-	MessageID string `json:"messageId,omitempty"` // set if the request has a W3C trace id
+	MessageID string `json:"messageId,omitempty"` // set if a W3C trace id or a correlation id has selected the message
 }
 
 // An ExitReason names and describes a reason why a message left a destination or was not enqueued.
@@ -145,14 +149,20 @@ func traceMessage(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := c.FormValue("id")
-	t, err := b.Trace(c.Context(), id)
+	id, query := c.FormValue("id"), trace.NewQuery
+	if id == "" {
+		id, query = c.FormValue("correlationId"), trace.NewCorrelationQuery
+	}
+	if id == "" {
+		return nil, fmt.Errorf("%w: the message id is empty", model.ErrBad)
+	}
+	t, err := b.Trace(c.Context(), query(id))
 	if err != nil {
 		return nil, err
 	}
 	out := traceOf(id, &t)
-	missing := c.joinHistory(b, &out, []string{id, cmp.Or(t.Alias, id)})
-	out.Notes = append([]string{}, missing...) // never null
+	missing := c.joinMemories(b, &out, id, &t.Query)
+	out.Notes = append(out.addLogged(&t), missing...)
 	out.Notes = append(out.Notes, traceNotes(&out, t.MoreContexts)...)
 	return out, nil
 }
@@ -166,18 +176,42 @@ func traceOf(id string, t *trace.Trace) Trace {
 	for i := range t.Events {
 		out.Events = append(out.Events, traceEventOf(&t.Events[i]))
 	}
-	byTraceID := message.ParseTraceID(id) != ""
 	for i := range t.Copies {
-		c := storedCopyOf(&t.Copies[i])
-		if byTraceID {
-			c.MessageID = t.Copies[i].Message.JMSMessageID()
-		}
-		out.Copies = append(out.Copies, c)
+		out.Copies = append(out.Copies, storedCopyOf(&t.Copies[i]))
 	}
 	for _, c := range t.Contexts {
 		out.Contexts = append(out.Contexts, TraceContext{c.MessageID, c.TraceID, c.Parent, c.State})
 	}
 	return out
+}
+
+// addLogged adds the events of stored messages, and returns the notes about their missing parts.
+func (t *Trace) addLogged(from *trace.Trace) []string {
+	notes := []string{} // never null
+	if from.LoggedSince.IsZero() && t.Since != nil {
+		t.HistoryMissing, t.HistoryLost = true, true
+		return append(notes, "The arrivals and exits of persistent messages are missing: usage.history is 0 on the master.")
+	}
+	var logged []TraceEvent
+	t.Omitted += from.LoggedOmitted
+	for i := range from.Logged {
+		logged = append(logged, traceEventOf(&from.Logged[i]))
+	}
+	t.Events = append([]TraceEvent{}, trace.Merge(t.Events, logged, func(e *TraceEvent) trace.Moment {
+		return trace.Moment{At: e.At, Kind: trace.Kind(e.Kind), Place: fmt.Sprint(e.Location)}
+	})...)
+	if len(from.Gaps) == 0 && !from.LoggedSince.IsZero() {
+		t.Since = &from.LoggedSince
+	}
+	for i := range from.Gaps {
+		g := &from.Gaps[i]
+		if g.From.IsZero() && len(g.Silent) == 0 { // the history begins here
+			t.Since = &g.Until
+			continue
+		}
+		notes, t.HistoryMissing, t.HistoryLost = append(notes, g.String()), true, true
+	}
+	return notes
 }
 
 // traceNotes describes the limitations of a trace. The server generates the notes, so that the
@@ -186,18 +220,18 @@ func traceNotes(t *Trace, moreContexts bool) []string {
 	var notes []string
 	if len(t.Events) == 0 && len(t.Copies) == 0 {
 		notes = append(notes, "Nothing is known about this id. This does not prove that the message never arrived.",
-			"For a correlation id, use the search in the console, or: quorate message list '>' --correlation-id ID")
+			"A correlation id finds only persistent messages.")
 	}
 	if t.Since == nil {
 		notes = append(notes, "The history is disabled (usage.traceLimit is 0). Only stored copies are shown.")
 	} else if len(t.Events) == 0 {
-		notes = append(notes, "The history has no events from before its start, and none of destinations with disableMessageTrace.")
+		notes = append(notes, "The history has no events from before its start, and none of destinations with disableMessageTrace or disableMessageHistory.")
 	}
 	if t.Omitted > 0 {
 		notes = append(notes, fmt.Sprintf("%d events in the middle of the history are not shown.", t.Omitted))
 	}
 	if moreContexts {
-		notes = append(notes, fmt.Sprintf("Only the first %d trace contexts and the events of their messages are shown.", len(t.Contexts)))
+		notes = append(notes, fmt.Sprintf("Only the first %d messages are shown.", trace.MaxContexts))
 	}
 	if !t.SearchComplete {
 		notes = append(notes, "The search of the store is incomplete: it reached its time or size limit. More copies may exist.")
@@ -227,7 +261,7 @@ func traceEventOf(e *trace.Event) TraceEvent {
 
 func storedCopyOf(c *trace.StoredCopy) StoredCopy {
 	out := StoredCopy{Location: locationOf(c.Destination, c.Durable), State: "pending", Original: c.Message.Original.String(),
-		Sent: messagejson.Time(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
+		Sent: messagejson.Time(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures, MessageID: c.MessageID}
 	switch {
 	case c.Job != "":
 		out.State, out.Job, out.Due = "scheduled", c.Job, messagejson.Time(c.Due.UnixMilli())

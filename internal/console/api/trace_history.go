@@ -21,20 +21,19 @@ import (
 	"github.com/quorate/quorate/internal/security/access"
 )
 
-// Each node keeps the events of its own terms as master. A term names its predecessor, so the master
+// Each node remembers the events that the log lacks, from its own terms as master. A term names its predecessor, so the master
 // can join the terms of all nodes and tell where one is missing.
 
 const (
-	historyTimeout  = 4 * time.Second // for each of the two rounds of requests
-	maxHistoryBytes = 32 << 20        // of one node's answer
+	historyTimeout  = 4 * time.Second
+	maxHistoryBytes = 32 << 20 // of one node's answer
 	maxTraceEvents  = 1000
 )
 
 // A HistoryQuery selects events in the memory of one node.
 type HistoryQuery struct {
-	IDs     []string      `json:"ids"`               // one or two names of a message, as for a trace
-	Term    uint64        `json:"term,omitempty"`    // selects one HistoryTerm
-	Pending []PendingCopy `json:"pending,omitempty"` // from the predecessor of that term
+	IDs     []string `json:"ids"`               // one or two names of a message, as for a trace
+	Related []string `json:"related,omitempty"` // the JMSMessageIDs of further messages, which the events then name
 }
 
 // A HistoryTerm holds the selected events of one term as master. See trace.TermEvents.
@@ -48,15 +47,7 @@ type HistoryTerm struct {
 	Omitted      int            `json:"omitted"`
 	Contexts     []TraceContext `json:"contexts"`
 	MoreContexts bool           `json:"moreContexts"`
-	Pending      []PendingCopy  `json:"pending"`
 	Node         string         `json:"node"`
-}
-
-// A PendingCopy is a stored copy that has not left by the end of a term.
-type PendingCopy struct {
-	Place     string `json:"place"`
-	Seq       uint64 `json:"seq"`
-	MessageID string `json:"messageId"`
 }
 
 func traceHistory(c *call) (any, error) {
@@ -67,25 +58,22 @@ func traceHistory(c *call) (any, error) {
 	if err := c.read(&q); err != nil {
 		return nil, err
 	}
-	if len(q.IDs) < 1 || len(q.IDs) > 2 || len(q.Pending) > maxTraceEvents {
-		return nil, fmt.Errorf("%w: \"ids\" must have one or two items, and \"pending\" at most %d", model.ErrBad, maxTraceEvents)
+	if len(q.IDs) < 1 || len(q.IDs) > 2 || len(q.Related) > maxTraceEvents {
+		return nil, fmt.Errorf("%w: \"ids\" must have one or two items, and \"related\" at most %d", model.ErrBad, maxTraceEvents)
 	}
 	return c.ownHistory(q), nil
 }
 
 func (c *call) ownHistory(q HistoryQuery) []HistoryTerm {
-	var pending []trace.PendingCopy
-	for _, p := range q.Pending {
-		pending = append(pending, trace.PendingCopy(p))
+	query := &trace.Query{Related: q.Related}
+	for _, name := range q.IDs {
+		named := trace.NewQuery(name)
+		query.IDs, query.TraceID = append(query.IDs, named.IDs...), cmp.Or(query.TraceID, named.TraceID)
 	}
 	terms, node := []HistoryTerm{}, c.s.Status().Node
-	for _, t := range c.s.Traces.Search(q.IDs, q.Term, pending) {
+	for _, t := range c.s.Traces.Search(query) {
 		shown := traceOf("", &t.Trace)
-		term := HistoryTerm{t.ID, t.Previous, t.Since, t.Until, t.Truncated, shown.Events, t.Omitted, shown.Contexts, t.MoreContexts, []PendingCopy{}, node}
-		for _, p := range t.Pending {
-			term.Pending = append(term.Pending, PendingCopy(p))
-		}
-		terms = append(terms, term)
+		terms = append(terms, HistoryTerm{t.ID, t.Previous, t.Since, t.Until, t.Truncated, shown.Events, t.Omitted, shown.Contexts, t.MoreContexts, node})
 	}
 	return terms
 }
@@ -120,14 +108,14 @@ func (c *call) historyOf(ctx context.Context, member string, q HistoryQuery) (te
 }
 
 // gatherHistory returns the terms of all members in order, and a note for each member that did not answer.
-func (c *call) gatherHistory(ids []string) (terms []HistoryTerm, silent []string) {
+func (c *call) gatherHistory(q HistoryQuery) (terms []HistoryTerm, silent []string) {
 	ctx, cancel := context.WithTimeout(c.Context(), timing.Timeout(historyTimeout))
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex
 	for _, m := range c.s.Status().Members {
 		asking.Go(func() {
-			found, err := c.historyOf(ctx, m.Seat, HistoryQuery{IDs: ids})
+			found, err := c.historyOf(ctx, m.Seat, q)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
@@ -147,14 +135,17 @@ func (c *call) gatherHistory(ids []string) (terms []HistoryTerm, silent []string
 	return terms, silent
 }
 
-// joinHistory replaces the events of out with those of all nodes, and returns the notes about missing parts.
-func (c *call) joinHistory(b *master.Scope, out *Trace, ids []string) (notes []string) {
-	terms, silent := c.gatherHistory(ids)
+// joinMemories replaces the events of out with those in the memory of all nodes, and returns the notes about missing
+// parts. found is the query for id, as the master has extended it.
+func (c *call) joinMemories(b *master.Scope, out *Trace, id string, found *trace.Query) (notes []string) {
+	q := HistoryQuery{IDs: []string{""}, Related: found.Related}
+	if n := len(found.IDs); n > 0 {
+		q.IDs = []string{id, found.IDs[n-1]} // the last one is the JMSMessageID, if the broker has assigned id
+	}
+	terms, silent := c.gatherHistory(q)
 	if len(terms) == 0 { // the history is disabled, or belongs to the broker
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), timing.Timeout(historyTimeout))
-	defer cancel()
 	moment := func(t time.Time) string { return t.UTC().Format(time.DateTime + " MST") }
 	var before HistoryTerm
 	disabled := out.Since == nil
@@ -168,14 +159,8 @@ func (c *call) joinHistory(b *master.Scope, out *Trace, ids []string) (notes []s
 			if t.Truncated {
 				cause = t.Node + " has reached usage.traceLimit"
 			}
-			notes = append(notes, fmt.Sprintf("The history %s %s is missing: %s.", span, moment(t.Since), cause))
+			notes = append(notes, fmt.Sprintf("The deliveries and non-persistent messages %s %s are missing: %s.", span, moment(t.Since), cause))
 			out.HistoryLost = !t.Truncated // the limit would have discarded all earlier events too
-		} else if len(before.Pending) > 0 { // a purge or an expiry is recorded without the message id
-			if again, err := c.historyOf(ctx, t.Node, HistoryQuery{ids, t.ID, before.Pending}); err == nil && len(again) == 1 && !again[0].Truncated {
-				t = again[0]
-			} else {
-				notes = append(notes, fmt.Sprintf("A removal after %s may be missing: %s did not answer.", moment(t.Since), t.Node))
-			}
 		}
 		if t.MoreContexts {
 			notes = append(notes, fmt.Sprintf("The history after %s has more messages with this trace id than are shown.", moment(t.Since)))

@@ -57,7 +57,7 @@ func TestTrace(t *testing.T) {
 	}
 
 	u.Failover()
-	u.want(200, "POST", "/bin/"+u.wantTrace(id, "copy queue://b bin").Copies[0].Bin+"/restore", "")
+	u.want(200, "POST", "/bin/"+u.wantTrace(id, "enqueued queue://a", "left queue://a moved", "enqueued queue://b", "left queue://b purged", "copy queue://b bin").Copies[0].Bin+"/restore", "")
 
 	var sent api.Sent
 	u.want(204, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"t"}`)

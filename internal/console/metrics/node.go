@@ -29,6 +29,10 @@ func (p *page) node(s *model.Session) {
 	p.single("quorate_log_size_bytes", "Size of the log on disk.", float64(st.Store.LogBytes))
 	p.single("quorate_index_size_bytes", "Size of the index on disk.", float64(st.Store.IndexBytes))
 	p.single("quorate_index_retained_log_bytes", "Size of the log segments that the index retains for their message bodies. It is part of the size of the index.", float64(st.Store.RetainedLogBytes))
+	if h := st.Store.History; h != nil {
+		p.single("quorate_history_size_bytes", "Size of the history of consumed messages on disk.", float64(h.Bytes))
+		p.single("quorate_history_start_timestamp_seconds", "Time from which this node has the history of consumed messages without a gap.", float64(h.Since.Unix()))
+	}
 	p.single("quorate_node_warnings", "Number of warnings in the node's status.", float64(len(st.Notes)))
 	if st.Site != nil {
 		behind := float64(st.Site.Behind)

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// withUser returns a context that carries the user's name, which the broker records in bin entries.
+// withUser returns a context that carries the user's name, which the broker records in bin entries and in the trace.
 func (s *Session) withUser(ctx context.Context) context.Context {
 	return master.WithUser(ctx, s.User.Name)
 }
@@ -18,7 +18,9 @@ func (s *Session) withUser(ctx context.Context) context.Context {
 // recreate a queue or a subscription, the user needs the role admin.
 func (s *Session) RestoreFromBin(ctx context.Context, id string) (c master.Change, err error) {
 	err = s.changeBinEntry("bring back", id, func(b *master.Scope, n uint64) error {
-		restore := func(ctx context.Context, b *master.Scope) (master.Change, error) { return b.RestoreFromBin(ctx, n) }
+		restore := func(ctx context.Context, b *master.Scope) (master.Change, error) {
+			return b.RestoreFromBin(s.withUser(ctx), n)
+		}
 		c, err = bulkOp(restore).complete(ctx, b)
 		return err
 	})

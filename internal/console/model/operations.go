@@ -164,7 +164,7 @@ func (s *Session) Copy(ctx context.Context, name string, sel master.Selection, t
 		if to == queue(name) { // copying a queue to itself would duplicate its messages
 			return master.Change{}, fmt.Errorf("%w: the source and the target are both %s", ErrBad, to)
 		}
-		n, err := b.Copy(ctx, name, sel, to)
+		n, err := b.Copy(s.withUser(ctx), name, sel, to)
 		return master.Change{Done: n}, err
 	})
 }
@@ -305,7 +305,7 @@ func (s *Session) RemoveJobs(ctx context.Context, from, to time.Time) error {
 
 // Reschedule changes the due time of a scheduled message.
 func (s *Session) Reschedule(ctx context.Context, id string, at time.Time) error {
-	return s.onMaster(Operator, "move-job", id, func(b *master.Scope) error { return explainJobNumber(id, b.Reschedule(ctx, id, at)) })
+	return s.onMaster(Operator, "move-job", id, func(b *master.Scope) error { return explainJobNumber(id, b.Reschedule(s.withUser(ctx), id, at)) })
 }
 
 // EndTransaction commits or rolls back a prepared XA transaction branch.

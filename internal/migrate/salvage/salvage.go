@@ -190,7 +190,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 		case !needed && !renewed:
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Queue: q.Name, Messages: refs, IfPresent: !needed})
-		case isOwnState(sub):
+		case sub.IsInternal():
 			s.Warn("%d records of the broker's own state, such as retained messages, are left out", len(refs))
 		default:
 			target := content.Target{Client: sub.Client, Name: sub.Name, Topic: message.Topics(sub.Topic).Name, Selector: sub.Selector, NoLocal: sub.NoLocal}
@@ -242,7 +242,7 @@ func ofSession(q *store.QueueInfo) bool {
 // scheduled message, because the store does not have the routing rules.
 func mayAwaitJob(q *store.QueueInfo) bool {
 	if sub := q.Subscription; sub != nil {
-		return !isOwnState(sub) && !strings.HasPrefix(sub.Client, "$share-live/")
+		return !sub.IsInternal() && !strings.HasPrefix(sub.Client, "$share-live/")
 	}
 	return !strings.HasPrefix(q.Name, "Quorate.Migration")
 }
@@ -407,7 +407,7 @@ func (r *reader) Members(client, name string) (all []string, err error) {
 func (r *reader) readNotes() (map[string][]string, error) {
 	notes := map[string][]string{}
 	for _, q := range r.state.Queues() {
-		for at := (store.Pos{}); isOwnState(q.Subscription); {
+		for at := (store.Pos{}); q.Subscription.IsInternal(); {
 			page, err := r.state.Load(q.ID, at, pageSize, pageBytes)
 			if err != nil {
 				return nil, err
@@ -424,11 +424,6 @@ func (r *reader) readNotes() (map[string][]string, error) {
 		}
 	}
 	return notes, nil
-}
-
-// isOwnState reports whether the broker keeps its own records in a subscription, which may be nil.
-func isOwnState(s *store.Subscription) bool {
-	return s != nil && (s.Client == "" || strings.ContainsRune(s.Client, 0))
 }
 
 // Close implements content.Reader.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/quorate/quorate/client"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
+
+	"github.com/quorate/quorate/internal/broker/trace"
 )
 
 func TestTraceContextCrossesABridge(t *testing.T) {
@@ -26,8 +28,8 @@ func TestTraceContextCrossesABridge(t *testing.T) {
 	}
 	for _, b := range []*testBroker{east, west} {
 		b.await("the trace at "+b.name, func() bool {
-			trace, err := b.Broker.Trace(t.Context(), traceID)
-			return err == nil && len(trace.Contexts) == 1 && len(trace.Events) > 0
+			found, err := b.Broker.Trace(t.Context(), trace.NewQuery(traceID))
+			return err == nil && len(found.Contexts) == 1 && len(found.Events)+len(found.Logged) > 0
 		})
 	}
 }

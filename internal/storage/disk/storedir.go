@@ -8,6 +8,8 @@ const (
 	LogDir = "log"
 	// StateDir holds the state that results from applying the log (package store).
 	StateDir = "store"
+	// HistoryDir holds old segments of the log and their index (package history). A node does not depend on it.
+	HistoryDir = "history"
 	// SnapshotDir holds snapshots that are ready to be sent to other nodes. It is emptied at startup.
 	SnapshotDir = "snapshot"
 	// StagingDir holds the snapshot that is being received. It survives restarts, so that a transfer can resume.

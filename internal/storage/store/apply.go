@@ -41,10 +41,14 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 		s.fail(fmt.Errorf("apply entry %d: %w", index, err))
 		return nil
 	}
-	r := newResult(len(s.scratch.ops))
+	r := newResult(countOutcomes(s.scratch.ops))
+	s.recording.beginBatch(index, offset, s.mu.level)
 	for i := range s.scratch.ops {
 		o := &s.scratch.ops[i]
 		switch o.typ {
+		case opNote:
+			s.recording.note(o)
+			continue
 		case opCommit:
 			r.Ops = s.commitStage(index, o, r.Ops)
 			continue
@@ -58,6 +62,15 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 	s.mu.Unlock()
 	s.report(r.Ops)
 	return r
+}
+
+func countOutcomes(ops []op) (n int) {
+	for i := range ops {
+		if ops[i].typ != opNote {
+			n++
+		}
+	}
+	return n
 }
 
 // applyOp applies one operation. Store.mu is held.
@@ -161,6 +174,7 @@ func (s *Store) applyDelete(at wal.Index, o *op) Outcome {
 	if q.neededByBranch() {
 		return Outcome{Code: Locked, Queue: o.queue, Index: at}
 	}
+	s.recording.emptied(q)
 	d := s.delta(q)
 	s.mu.active.freed += int64(q.bytes)
 	s.emptyDelta(d)
@@ -188,6 +202,7 @@ func (s *Store) applyPurge(at wal.Index, o *op) Outcome {
 	if q == nil {
 		return Outcome{Code: NoQueue, Queue: o.queue, Index: at}
 	}
+	s.recording.emptied(q)
 	d := s.delta(q)
 	s.mu.active.freed += int64(q.bytes)
 	s.emptyDelta(d)
@@ -270,12 +285,14 @@ func (s *Store) enqueue(at wal.Index, o *op, src bodySource) Outcome {
 		return Outcome{Code: Duplicate, Queue: out.Queue, Index: at}
 	}
 	e := s.newEntry(at, o, &src, live)
-	rest := o.targets
+	rest, first := o.targets, true
 	for i := range o.ntargets {
 		var t Target
 		t, rest = nextTarget(rest)
 		if q := s.mu.enqueueTarget(t.Queue); q != nil {
 			out.Seqs[i] = s.add(q, t.Lane, e)
+			s.recording.enqueued(o, &e, q, Pos{t.Lane, out.Seqs[i]}, first)
+			first = false
 		}
 	}
 	return out
@@ -394,6 +411,7 @@ func (s *Store) applyRemove(at wal.Index, o *op) Outcome {
 
 // remove removes the message m, found by lookup, from q.
 func (s *Store) remove(q *queue, p Pos, m *messageInfo) {
+	s.recording.left(q, p, m)
 	d, g := s.delta(q), s.mu.active
 	q.depth--
 	q.bytes -= m.bytes()
@@ -449,6 +467,7 @@ func (s *Store) move(at wal.Index, o *op, q, to *queue) Outcome {
 	}
 	seq := s.add(to, o.to.Lane, e)
 	s.remove(q, o.pos, &m)
+	s.recording.moved(o, &e, to, Pos{o.to.Lane, seq})
 	out.Seqs, out.Bin = []Seq{seq}, q.binID()
 	return out
 }

@@ -36,6 +36,7 @@ type Batch struct {
 	commit      *Batch       // a CommitBranch that follows other operations
 	version     byte         // lowest batch version that supports all of the operations
 	later       bool         // see Later
+	notes       batchNotes
 	err         error
 }
 
@@ -64,13 +65,16 @@ type pendingUpload struct {
 const batchHeadSize = 2 + binary.MaxVarintLen32
 
 // Len returns the number of operations.
-func (b *Batch) Len() int { return len(b.ends) - b.lists }
+func (b *Batch) Len() int { return len(b.ends) - b.lists - b.notes.count }
 
 // Size returns the approximate number of bytes that b will occupy in the log.
 func (b *Batch) Size() int { return b.bytes }
 
 // begin starts an operation whose payload has n bytes.
 func (b *Batch) begin(t opType, n int) {
+	if b.notes.due {
+		b.addNote(6 + n)
+	}
 	b.unstageable = b.unstageable || !t.stageable()
 	b.version = max(b.version, t.since())
 	if b.buf == nil {
@@ -268,7 +272,7 @@ func (b *Batch) targetList(targets []Target) {
 
 // needsStaging reports whether b must be proposed as a staged transaction.
 func (b *Batch) needsStaging() bool {
-	return b.lists > 0 || b.commit != nil || len(b.buf) > stageSize && len(b.ends) > 1
+	return b.lists > 0 || b.commit != nil || len(b.buf) > stageSize && b.Len() > 1
 }
 
 func targetsLen(targets []Target) int {

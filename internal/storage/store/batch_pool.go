@@ -41,7 +41,7 @@ func sizeClass(n int) (class, size int) {
 
 // allocate gives an empty batch a buffer with space for n bytes of operations.
 func (b *Batch) allocate(n int) {
-	const tinyBatch = 48 // an acknowledgement with a tag
+	const tinyBatch = 48 // an acknowledgement with a note
 	if n += batchHeadSize; n > maxPooled {
 		b.buf = make([]byte, batchHeadSize, n)
 		return

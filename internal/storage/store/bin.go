@@ -238,9 +238,11 @@ func (s *Store) applyBin(at wal.Index, o *op) Outcome {
 	case q.depth == 0:
 		return s.applyDelete(at, o)
 	case o.how == HowPurged:
+		s.recording.emptied(q)
 		out.Messages = q.depth
 		out.Bin = s.purgeToBin(q, o)
 	default:
+		s.recording.emptied(q)
 		s.delta(q)
 		delete(s.mu.byName, queueName{q.kind, q.name})
 		q.binned = o.binned(q)

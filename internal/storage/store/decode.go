@@ -152,15 +152,17 @@ func (o *op) decode(r *reader, nested bool) error {
 	case opMove:
 		o.decodePos(r)
 		o.to = Target{QueueID(r.Uvarint()), r.lane()}
-		o.header = r.bytes(MaxHeader)
+		o.decodeHeader(r)
 	case opShift:
 		o.decodePos(r)
 		o.to = Target{QueueID(r.Uvarint()), r.lane()}
 		o.n = r.count()
-		o.header = r.bytes(MaxHeader)
+		o.decodeHeader(r)
 	case opSetCount:
 		o.decodePos(r)
 		o.n = r.count()
+	case opNote:
+		o.header = r.Take(uint64(min(len(r.B), MaxHeader)))
 	case opOnce:
 		return o.decodeOnce(r, nested)
 	case opPause:
@@ -254,6 +256,11 @@ func decodeNested(ops []op, b []byte) ([]op, error) {
 	return ops, err
 }
 
+func (o *op) decodeHeader(r *reader) {
+	o.header = r.bytes(MaxHeader)
+	o.headerAt = r.offset() - len(o.header)
+}
+
 func (o *op) decodePos(r *reader) {
 	o.queue = QueueID(r.Uvarint())
 	o.pos = Pos{r.lane(), Seq(r.Uvarint())}
@@ -305,7 +312,7 @@ func (o *op) decodeTargets(r *reader) {
 // decodeMessage reads the trailing fields that enqueue and schedule operations share.
 func (o *op) decodeMessage(r *reader) {
 	o.name, o.sequence = r.bytes(MaxName), r.Uvarint()
-	o.header = r.bytes(MaxHeader)
+	o.decodeHeader(r)
 	if o.upload {
 		o.id, o.size = r.opaqueID(), r.Uvarint()
 		if o.size > 1<<32-1 {
@@ -328,7 +335,7 @@ func (o *op) decodeJob(r *reader) {
 		o.job, o.due, o.next = JobID(r.Uvarint()), r.due(), r.instant()
 		o.spec = r.bytes(MaxSpec)
 		o.decodeTargets(r)
-		o.header = r.bytes(MaxHeader)
+		o.decodeHeader(r)
 	case opUnschedule:
 		o.job = JobID(r.Uvarint())
 	}

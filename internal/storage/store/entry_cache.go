@@ -1,10 +1,13 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // entryCache caches index entries and jobs near those that Apply has requested. A backlog is drained
@@ -56,14 +59,14 @@ type block struct {
 	found [blockEntries]messageInfo
 }
 
-// at returns the index's entry at p, with missing set if there is none.
-func (c *entryCache) at(ix *index, epoch uint64, q QueueID, p Pos) (messageInfo, error) {
+// at returns the index's entry at p, with missing set if there is none. The entries from before horizon come with their headers.
+func (c *entryCache) at(ix *index, epoch uint64, q QueueID, p Pos, horizon wal.Index) (messageInfo, error) {
 	c.renew(ix, epoch)
 	k := blockKey{q, p.Lane, p.Seq / blockEntries}
 	b := c.blocks[k]
 	if b == nil {
 		var err error
-		if b, err = ix.block(k); err != nil {
+		if b, err = ix.block(k, horizon); err != nil {
 			return messageInfo{}, err
 		}
 		c.keep(k, b)
@@ -71,20 +74,24 @@ func (c *entryCache) at(ix *index, epoch uint64, q QueueID, p Pos) (messageInfo,
 	if n := p.Seq % blockEntries; n < b.known {
 		return b.found[n], nil
 	}
-	return ix.find(q, p)
+	return ix.find(q, p, horizon)
 }
 
 // find reads one entry.
-func (ix *index) find(q QueueID, p Pos) (messageInfo, error) {
+func (ix *index) find(q QueueID, p Pos, horizon wal.Index) (messageInfo, error) {
 	rec, err := ix.entry(q, p)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return messageInfo{missing: true}, nil
 	}
-	return rec.found(), err
+	return rec.found(horizon), err
 }
 
-func (e *entryRecord) found() messageInfo {
-	return messageInfo{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared, lost: e.lost()}
+func (e *entryRecord) found(horizon wal.Index) messageInfo {
+	m := messageInfo{index: e.index, body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared, lost: e.lost()}
+	if e.index < horizon {
+		m.header = bytes.Clone(e.header)
+	}
+	return m
 }
 
 func (c *entryCache) keep(k blockKey, b *block) {
@@ -97,16 +104,16 @@ func (c *entryCache) keep(k blockKey, b *block) {
 }
 
 // block reads a block of entries. Like get, it does not block forever if the index has failed.
-func (ix *index) block(k blockKey) (*block, error) {
-	return await(ix, func() (*block, error) { return ix.scanBlock(k) })
+func (ix *index) block(k blockKey, horizon wal.Index) (*block, error) {
+	return await(ix, func() (*block, error) { return ix.scanBlock(k, horizon) })
 }
 
-func (ix *index) scanBlock(k blockKey) (*block, error) {
+func (ix *index) scanBlock(k blockKey, horizon wal.Index) (*block, error) {
 	b := &block{known: blockEntries}
 	for i := range b.found {
 		b.found[i].missing = true
 	}
-	bytes := 0
+	size := 0
 	first := k.n * blockEntries
 	lo := appendPosKey(nil, k.queue, inEntries, Pos{k.lane, first})
 	hi := appendPosKey(nil, k.queue, inEntries, Pos{k.lane, first + blockEntries})
@@ -115,7 +122,7 @@ func (ix *index) scanBlock(k blockKey) (*block, error) {
 		if !ok {
 			return fmt.Errorf("%w: entry key %x", ErrCorrupt, key)
 		}
-		if bytes += len(v); bytes > blockBytes {
+		if size += len(v); size > blockBytes {
 			b.known = p.Seq - first
 			return errStopScan
 		}
@@ -123,7 +130,7 @@ func (ix *index) scanBlock(k blockKey) (*block, error) {
 		if err != nil {
 			return fmt.Errorf("entry %s: %w", p, err)
 		}
-		b.found[p.Seq-first] = rec.found()
+		b.found[p.Seq-first] = rec.found(horizon)
 		return nil
 	})
 	if errors.Is(err, errStopScan) {

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -67,6 +68,11 @@ type Subscription struct {
 	Topic    string
 	Selector string
 	NoLocal  bool
+}
+
+// IsInternal reports whether the broker keeps its own records in the subscription, which may be nil.
+func (s *Subscription) IsInternal() bool {
+	return s != nil && (s.Client == "" || strings.ContainsRune(s.Client, 0))
 }
 
 // A Target is a queue and lane to which a message is added.

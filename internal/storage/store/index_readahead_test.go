@@ -179,7 +179,7 @@ func TestEntryCacheLongHeaders(t *testing.T) {
 		propose(t, s, b)
 	}
 	if _, err := s.atState(func(ix *index, _ metaRecord) error {
-		blk, err := ix.block(blockKey{q, 0, 0})
+		blk, err := ix.block(blockKey{q, 0, 0}, 0)
 		if err == nil && blk.known > 3 {
 			t.Errorf("%d entries were read", blk.known)
 		}

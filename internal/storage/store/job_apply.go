@@ -74,6 +74,7 @@ func (s *Store) schedule(at wal.Index, o *op, src bodySource) Outcome {
 		s.mu.active.refer(j.body, jobRef(j.ID), uint32(j.BodySize))
 	}
 	s.putJob(j.ID, nil, j)
+	s.recording.scheduled(o, j.ID)
 	return Outcome{Job: j.ID, Index: at}
 }
 
@@ -84,6 +85,7 @@ func (s *Store) applyFire(at wal.Index, o *op) Outcome {
 	if j == nil || j.Due != o.due {
 		return Outcome{Code: NoJob, Job: o.job, Index: at}
 	}
+	s.recording.changed(j, o.next == 0)
 	out := Outcome{Index: at}
 	if o.ntargets > 0 {
 		m := *o
@@ -108,6 +110,7 @@ func (s *Store) applyUnschedule(at wal.Index, o *op) Outcome {
 	if j == nil {
 		return Outcome{Code: NoJob, Job: o.job, Index: at}
 	}
+	s.recording.changed(j, true)
 	s.endJob(j)
 	return Outcome{Job: o.job, Index: at}
 }

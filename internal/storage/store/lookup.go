@@ -1,9 +1,15 @@
 package store
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/quorate/quorate/internal/storage/wal"
+)
 
 // messageInfo holds the facts about a message that Apply needs.
 type messageInfo struct {
+	index    wal.Index
+	header   []byte // may be nil for a message in the index, unless it precedes the recorder's horizon
 	body     bodyID
 	size     uint32
 	hlen     uint32
@@ -21,7 +27,7 @@ func (m *messageInfo) bytes() uint64 { return uint64(m.hlen) + uint64(m.size) }
 // must be held.
 func (s *Store) lookup(q *queue, p Pos) (messageInfo, bool) {
 	if e := q.find(p); e != nil {
-		m := messageInfo{body: e.body, size: e.size, hlen: e.hlen, shared: e.state&entryShared != 0}
+		m := messageInfo{index: e.index, header: e.data[:e.hlen], body: e.body, size: e.size, hlen: e.hlen, shared: e.state&entryShared != 0}
 		if m.inMemory = e.state&entryMemory != 0; e.isHole() {
 			m.trail = e.data[e.hlen:]
 		} else if m.inMemory {
@@ -146,7 +152,7 @@ func (s *Store) prefetchOne(o *op) error {
 }
 
 func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at queuePos) error {
-	m, err := s.scratch.entryCache.at(ix, epoch, at.queue, o.pos)
+	m, err := s.scratch.entryCache.at(ix, epoch, at.queue, o.pos, s.recording.horizon())
 	if err != nil {
 		return fmt.Errorf("read message %s of queue %d: %w", o.pos, o.queue, err)
 	}

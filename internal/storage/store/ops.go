@@ -44,6 +44,7 @@ const (
 
 	opSetRecord opType = 37 // name, value; an empty value deletes the cluster record
 	opMark      opType = 38 // queue, marks
+	opNote      opType = 39 // see Note; without an outcome
 
 	// The following values are reserved. They all belong to version 3, so that a cluster raises its
 	// format level only once:
@@ -67,14 +68,14 @@ var opNames = [...]string{
 	opTermRecord: "reign", opLimits: "limits", opPause: "pause", opDeleteIdle: "delete-idle-queue",
 	opSchedule: "schedule", opFire: "fire", opUnschedule: "unschedule",
 	opBin: "bin", opShift: "shift", opTargets: "targets",
-	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record", opMark: "mark",
+	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record", opMark: "mark", opNote: "note",
 	opPrepare: "prepare", opCommitBranch: "commit-branch", opRollbackBranch: "rollback-branch", opForgetBranch: "forget-branch",
 }
 
 // since returns the batch version that introduced the operation.
 func (t opType) since() byte {
 	switch {
-	case t == opSetRecord, t == opMark:
+	case t == opSetRecord, t == opMark, t == opNote:
 		return recordsVersion
 	case t == opTargets:
 		return wideVersion
@@ -110,7 +111,7 @@ const (
 	baseVersion    = 2 // needs no Level operation
 	branchVersion  = 3 // XA branches and the bin
 	wideVersion    = 7 // a message for more than MaxTargets queues
-	recordsVersion = 8 // cluster records and marks
+	recordsVersion = 8 // cluster records, marks and notes
 )
 
 var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion}
@@ -152,7 +153,8 @@ type op struct {
 	targets  []byte // enqueue, fire: encoded and validated targets
 	ntargets int
 	sequence uint64
-	header   []byte
+	header   []byte // note: the payload
+	headerAt int    // offset of header[0] in the batch
 	body     []byte // enqueue, schedule: the inline body; part: the bytes; stage: the nested operations; set-record: the value
 	at       int    // offset of body[0] in the batch
 	upload   bool   // enqueue, schedule: the body is the upload named by id

@@ -39,6 +39,9 @@ func (s *Store) ProposeTo(l Log, b *Batch, done func(Result, error)) {
 }
 
 func (s *Store) propose(l Log, b *Batch, done func(Result, error)) {
+	if notes := b.notes; notes.spelled != nil {
+		defer notes.proposed()
+	}
 	if b.prepare != nil {
 		p := &proposal{s: s, log: l, b: b}
 		p.upload()
@@ -80,8 +83,8 @@ func (s *Store) check(b *Batch) error {
 	if int64(b.bytes) > s.o.MaxTransaction {
 		return fmt.Errorf("%w: transaction is %d bytes, the limit is %d", ErrTooLarge, b.bytes, s.o.MaxTransaction)
 	}
-	if len(b.ends) > s.o.MaxTransactionOps {
-		return fmt.Errorf("%w: transaction has %d operations, the limit is %d", ErrTooLarge, len(b.ends), s.o.MaxTransactionOps)
+	if n := len(b.ends) - b.notes.count; n > s.o.MaxTransactionOps {
+		return fmt.Errorf("%w: transaction has %d operations, the limit is %d", ErrTooLarge, n, s.o.MaxTransactionOps)
 	}
 	if b.unstageable && (b.lists > 0 || len(b.buf) > stageSize) {
 		return fmt.Errorf("%w: a control operation cannot be part of a transaction of %d bytes", ErrTooLarge, len(b.buf))
@@ -107,7 +110,7 @@ func (s *Store) checkPrepare(b *Batch) error {
 	if b.unstageable {
 		return fmt.Errorf("%w: an XA branch cannot contain a control operation", ErrInvalid)
 	}
-	if n := len(b.ends); prepared+n > s.o.MaxPrepared {
+	if n := len(b.ends) - b.notes.count; prepared+n > s.o.MaxPrepared {
 		return fmt.Errorf("%w: XA branch has %d operations and other prepared branches have %d, the limit for all is %d", ErrTooLarge, n, prepared, s.o.MaxPrepared)
 	}
 	return nil

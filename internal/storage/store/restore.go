@@ -65,6 +65,8 @@ func (s *Store) Restore(dir string) error {
 	s.next = nil
 	next.used.Store(true)
 	s.writer.stop()
+	s.recording.seal()
+	s.recording.sync()
 	var err error
 	if next.unsure {
 		err = s.keepReplaced()
@@ -79,6 +81,7 @@ func (s *Store) Restore(dir string) error {
 		return err
 	}
 	old := s.swap(next.ix, next.st)
+	s.recording.skip(next.st.applied)
 	next.ix.compactions.allow()
 	s.writer.start(s)
 	signal(s.refill)

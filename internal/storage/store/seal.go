@@ -70,6 +70,7 @@ func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 	}
 	full := s.fullLocked()
 	s.mu.Unlock()
+	s.recording.settle(index)
 	if full {
 		s.closeGeneration(nil)
 	}
@@ -93,6 +94,7 @@ func (s *Store) closeGeneration(after func(*index, metaRecord)) bool {
 	s.mu.Lock()
 	j := flushJob{after: after, sealed: s.sealLocked()}
 	s.mu.Unlock()
+	s.recording.seal()
 	s.writer.jobs <- j
 	return true
 }

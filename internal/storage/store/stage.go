@@ -28,7 +28,7 @@ type stagedOp struct {
 
 const stagedOverhead = 320
 
-// joined yields the operations that have an outcome, each with all of its targets.
+// joined yields the notes and the operations that have an outcome, each with all of its targets.
 func (st *stage) joined(yield func(*stagedOp) bool) {
 	var targets []byte
 	n := 0
@@ -38,7 +38,7 @@ func (st *stage) joined(yield func(*stagedOp) bool) {
 			targets, n = append(targets, so.targets...), n+so.ntargets
 			continue
 		}
-		if n > 0 {
+		if n > 0 && so.typ != opNote {
 			so = new(*so)
 			so.targets, so.ntargets = append(targets, so.targets...), n+so.ntargets
 			targets, n = nil, 0
@@ -91,6 +91,7 @@ func (s *Store) applyPart(at wal.Index, offset int, o *op) Outcome {
 		u.body = here
 	}
 	g.addChunk(u.body, u.parts, here, o.body, s.o.GenerationBodies)
+	s.recording.uploaded(u.body, here, len(o.body))
 	if u.parts == 0 {
 		g.refer(u.body, uploadRef(o.id), 0)
 	}
@@ -175,8 +176,19 @@ func (s *Store) commitStage(at wal.Index, o *op, outs []Outcome) []Outcome {
 	if st == nil || st.prepared || st.pieces != o.n {
 		return append(outs, Outcome{Code: NoStage, Index: at})
 	}
+	return s.applyTransaction(at, st, 0, outs)
+}
+
+// applyTransaction applies and drops st. It appends the outcomes of its operations, and then that of the commit.
+// wall is the time of an XA branch's commit, and otherwise 0.
+func (s *Store) applyTransaction(at wal.Index, st *stage, wall int64, outs []Outcome) []Outcome {
+	s.recording.beginStaged(wall)
 	for so := range st.joined {
-		outs = append(outs, s.applyStaged(at, so))
+		if so.typ == opNote {
+			s.recording.note(&so.op)
+		} else {
+			outs = append(outs, s.applyStaged(at, so))
+		}
 	}
 	s.dropStage(st)
 	return append(outs, Outcome{Index: at})
@@ -242,7 +254,7 @@ func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
 
 // append encodes a staged operation for the index: the version, the type, the flags, and then the
 // fields of all operation types. Version 2 adds the fields for jobs and pauses, and the message ID
-// for duplicate detection. Version 3 has the same fields, and marks opTargets.
+// for duplicate detection. Version 3 has the same fields, and marks opTargets and opNote.
 func (so *stagedOp) append(b []byte) []byte {
 	b = append(b, so.version(), byte(so.typ), byte(so.kind), bit(so.bodyMissing), bit(so.sub != nil))
 	b = binary.AppendUvarint(b, uint64(so.queue))
@@ -270,7 +282,7 @@ func (so *stagedOp) append(b []byte) []byte {
 }
 
 func (so *stagedOp) version() byte {
-	if so.typ == opTargets {
+	if so.typ == opTargets || so.typ == opNote {
 		return 3
 	}
 	if len(so.once) > 0 {

@@ -54,6 +54,8 @@ type Store struct {
 	scratch  scratch           // guarded by applying
 	observer func(Observation) // guarded by applying; may be nil
 
+	recording recording // guarded by applying, except for its recorder
+
 	mu struct {
 		sync.RWMutex
 		state

@@ -129,6 +129,7 @@ func (w *writer) handle(ctx context.Context, j flushJob) {
 	s.mu.RLock()
 	ix := s.mu.ix
 	s.mu.RUnlock()
+	s.recording.sync()
 	begin := time.Now()
 	err := s.writeGeneration(ctx, ix, j.sealed)
 	for w.repaired(ctx, err) || isNoSpace(err) && s.failed.Load() == nil && time.Since(begin) < noSpaceTimeout && timing.Sleep(ctx, noSpaceRetryInterval) == nil {

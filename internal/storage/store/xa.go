@@ -101,6 +101,8 @@ func (s *Store) Touches(x Xid) []Touch {
 	for o := range st.joined {
 		var t Touch
 		switch o.typ {
+		case opNote:
+			continue
 		case opEnqueue:
 			t.Targets, t.Header, t.BodySize, t.body = o.targetList(), o.header, int(o.size), o.src
 		case opSchedule:
@@ -212,9 +214,12 @@ func (o *op) sendsTo() []QueueID {
 // adjustLocks, with n = 1, locks the messages that a prepared branch removes and protects the
 // queues that it sends to from deletion. With n = -1 it releases both.
 func (st *state) adjustLocks(t *stage, n int) {
-	st.preparedOps += n * len(t.ops)
 	for i := range t.ops {
 		o := &t.ops[i].op
+		if o.typ == opNote {
+			continue
+		}
+		st.preparedOps += n
 		for _, id := range o.sendsTo() {
 			if q := st.queues[id]; q != nil {
 				q.preparedSends += n
@@ -262,11 +267,7 @@ func (s *Store) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 	} else {
 		s.recordBranchOutcome(o, BranchCommitted, nil)
 	}
-	for so := range st.joined {
-		outs = append(outs, s.applyStaged(at, so))
-	}
-	s.dropStage(st)
-	return append(outs, Outcome{Index: at})
+	return s.applyTransaction(at, st, o.wall, outs)
 }
 
 // release releases the locks of a branch and removes it from the prepared branches.

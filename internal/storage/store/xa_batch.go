@@ -13,7 +13,7 @@ type preparation struct {
 // Prepare turns the batch into a prepared XA branch, whose operations take effect only with
 // CommitBranch. The batch has a single outcome. It is Done on success. Otherwise it is KnownBranch
 // (with the state in Outcome.Branch), Locked, NoQueue or NoMessage, and the batch is discarded.
-// wall is the time in milliseconds since 1970.
+// wall is the time in milliseconds since 1970. Prepare must precede any Note.
 func (b *Batch) Prepare(x Xid, wall int64) {
 	if b.checkXid(&x) {
 		b.prepare = &preparation{x, wall}

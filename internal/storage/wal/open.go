@@ -15,6 +15,7 @@ import (
 func Open(dir string, o Options) (_ *Log, err error) {
 	o = o.withDefaults()
 	l := &Log{opts: o, fs: o.FS, dir: dir}
+	l.w.lent = map[Index]int64{}
 	l.pool.log = l
 	l.mu.recent.limit = o.CacheBytes
 	if err := disk.MakePrivateDir(o.FS, dir); err != nil {

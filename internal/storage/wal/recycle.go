@@ -24,9 +24,16 @@ const spareName = "spare" + tempExt
 func (s spare) salt() uint64 { return newSalt(s.ready) }
 
 // keepAsSpare turns the file of an obsolete segment without readers into the spare, if the file has
-// full size, is not linked, and there is no spare yet. Only the writer calls it.
+// full size, is neither linked nor lent, and there is no spare yet. Only the writer calls it.
 func (l *Log) keepAsSpare(s *segment) (bool, error) {
-	if !l.opts.Recycle || l.w.closed || s.linked || l.w.spare.size > 0 || s.size < l.opts.SegmentSize {
+	if !l.opts.Recycle || l.w.closed || s.linked || s.size < l.opts.SegmentSize {
+		return false, nil
+	}
+	if s.lent.Load() {
+		l.w.lent[s.first] = s.size
+		return false, nil
+	}
+	if l.w.spare.size > 0 {
 		return false, nil
 	}
 	switch err := l.fs.Rename(l.path(s.name), l.path(spareName)); {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -14,6 +15,8 @@ type segment struct {
 	name string
 
 	linked bool // the file may have another name, so it must not be recycled; guarded by Log.w
+
+	lent atomic.Bool // see Lender
 
 	// Guarded by Log.mu.
 	end    int64        // offset after the last record

@@ -104,6 +104,7 @@ type Log struct {
 		sync.Mutex
 		active writer
 		spare  spare
+		lent   map[Index]int64 // the sizes of the dropped segments that can be recycled when they are returned
 		dirFD  vfs.File
 		lock   io.Closer
 		closed bool

@@ -8,6 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/quorate/quorate/internal/storage/disk"
 )
 
 // PeakRSS returns the peak resident memory of the node's process in bytes, as reported by the
@@ -32,6 +37,16 @@ func PeakRSS(pid int) (int64, error) {
 	return 0, fmt.Errorf("process %d has no VmHWM", pid)
 }
 
+// CPU returns the processor time that the node has used.
+func (n *Node) CPU() (time.Duration, error) {
+	p, err := procfs.NewProc(n.Pid())
+	if err != nil {
+		return 0, err
+	}
+	stat, err := p.Stat()
+	return time.Duration(stat.CPUTime() * float64(time.Second)), err
+}
+
 // DiskUsage returns the disk space used by the node's data directory, in bytes.
 func (n *Node) DiskUsage() (int64, error) { return DiskUsage(n.Dir) }
 
@@ -39,11 +54,14 @@ func (n *Node) DiskUsage() (int64, error) { return DiskUsage(n.Dir) }
 const reserveFile = "BALLAST"
 
 // DiskUsage returns the disk space used by a directory, in bytes. It counts hard-linked files once
-// and excludes a node's reserved space. Files may be created and removed during the call.
+// and excludes a node's reserved space and its history, which give way to messages. Files may be created and removed during the call.
 func DiskUsage(dir string) (int64, error) {
 	var sum int64
 	seen := map[uint64]bool{}
 	err := filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && d.Name() == disk.HistoryDir {
+			return fs.SkipDir
+		}
 		if err != nil || d.IsDir() || d.Name() == reserveFile {
 			return ignoreNotExist(err)
 		}

@@ -5,18 +5,21 @@ package solo
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memnet"
@@ -119,6 +122,10 @@ func (n *Node) openStore() {
 	}
 	st.SetLog(n)
 	n.Store, n.cfg.Store = st, st
+	n.cfg.History = history.Open("history", st, history.Options{
+		FS: vfs.NewMem(), Retention: 24 * time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Selector: master.CompileSelector,
+	})
+	n.cfg.History.SetLog(n)
 }
 
 // A termStore refuses the proposals of a master after EndTerm, as the store of a real node does.

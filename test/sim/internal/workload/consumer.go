@@ -112,6 +112,7 @@ func (c *consumer) delivered(f *wire.Frame) {
 		return
 	}
 	d := delivery{c.history.Received(history.Delivery{Key: key, Target: c.box, Queue: c.source, Redelivered: again}), f.Headers["ack"]}
+	c.noteReceived(c.source, key)
 	c.logf("receives %v as %s, redelivered %v", key, d.id, again)
 	if c.exact {
 		c.checkFlag(key, again)

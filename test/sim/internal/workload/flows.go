@@ -102,6 +102,7 @@ func (r route) at(destination string) route {
 
 func (f *flow) single() {
 	q := f.queue("", history.Target{Ordered: true})
+	f.replayable(q)
 	f.producer(q)
 	f.producer(q)
 	f.consumer(q)
@@ -110,6 +111,7 @@ func (f *flow) single() {
 // backlog keeps large messages in the store while the log moves on.
 func (f *flow) backlog() {
 	q := f.queue("", history.Target{Ordered: true})
+	f.replayable(q)
 	q.padding = 6 << 10
 	f.producer(q)
 	f.consumer(q).late = true
@@ -119,6 +121,7 @@ func (f *flow) backlog() {
 // queue may also have a consumer that holds only the first message.
 func (f *flow) untouched() {
 	q := f.queue("", history.Target{Ordered: true})
+	f.replayable(q)
 	f.producer(q).volatile = false
 	c := f.consumer(q)
 	c.protocol, c.exact = stomp, true
@@ -128,6 +131,7 @@ func (f *flow) untouched() {
 
 func (f *flow) shared() {
 	q := f.queue("", history.Target{})
+	f.replayable(q)
 	f.producer(q, q, q.with("JMSXGroupID", "g"), q.with("JMSXGroupID", "h"))
 	for range 3 {
 		f.consumer(q)
@@ -136,6 +140,7 @@ func (f *flow) shared() {
 
 func (f *flow) selected() {
 	x, y := f.queue("", history.Target{Ordered: true}), f.queue("", history.Target{Ordered: true})
+	f.replayable(x)
 	f.producer(x.with("kind", "x"), y.with("kind", "y"))
 	f.consumer(x, "selector", "kind = 'x'")
 	f.consumer(y, "selector", "kind = 'y'")
@@ -146,6 +151,7 @@ func (f *flow) fanout() {
 	a, b := f.queue(".a", history.Target{Ordered: true}), f.queue(".b.x", history.Target{Ordered: true})
 	both := route{destination: a.destination + "," + b.boxes[0].Name, boxes: append(a.boxes, b.boxes...)}
 	f.producer(both, b.at("/queue/"+f.name+".b.y")).protocol = openWire
+	f.replayable(a)
 	f.consumer(a)
 	f.consumer(b.at("/queue/" + f.name + ".b.*"))
 }
@@ -170,6 +176,7 @@ func (f *flow) topic() {
 // pipeline consumes and sends in one transaction, which is local or XA.
 func (f *flow) pipeline() {
 	in, out := f.queue(".in", history.Target{}), f.queue(".out", history.Target{})
+	f.replayable(in, out)
 	p := f.producer(in)
 	if p.xa = p.protocol == openWire; p.xa {
 		p.useXA()
@@ -220,6 +227,7 @@ func (f *flow) deadLetters() {
 
 func (f *flow) scheduled() {
 	q := f.queue("", history.Target{})
+	f.replayable(q)
 	q.delay = 3 * time.Second
 	f.producer(q)
 	f.consumer(q)

@@ -60,6 +60,8 @@ type Workload struct {
 	busyUntil time.Time
 	forwarded *history.Target // the queue that a bridge forwards to the remote broker; may be nil
 	recovered bool            // see ClusterRecovered
+	began     time.Time
+	consumed  map[string]consumption // by destination
 }
 
 // ClusterRecovered lets the bridge repeat its messages of this round, because a recovered cluster cannot rule out
@@ -80,6 +82,7 @@ func Start(cfg Config) *Workload {
 	w := &Workload{
 		Config: cfg, history: history.Under(rules), producing: map[string]bool{}, consuming: map[string]bool{},
 		finishing: make(chan struct{}), drained: make(chan struct{}), hurry: make(chan struct{}),
+		began: time.Now(), consumed: map[string]consumption{},
 	}
 	for _, i := range w.Rand.Perm(len(flows))[:2+w.Rand.IntN(3)] {
 		flows[i].start(&flow{Workload: w, name: fmt.Sprint(flows[i].name, ".", w.Round)})

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/testkit/balances"
 	"github.com/quorate/quorate/test/sim/internal/workload"
 )
@@ -57,6 +58,8 @@ func (w *World) runRound(number int) {
 	w.recoverCluster("recovery after a fault round")
 	w.checker.digestAt = uint64(len(w.checker.chain)) + 1 // while the queues have messages
 	w.load.Finish(w.checkIdle, w.checkEmpty)
+	w.disksFailed = w.disksFailed || kind == chaos || kind == damage
+	w.load.CheckHistory(w.readHistory, w.disksFailed)
 	w.compareNodes()
 	for _, h := range w.allHosts() {
 		if err := balances.Check(context.Background(), h.socket()); err != nil {
@@ -74,6 +77,18 @@ func (w *World) inspected() []*host {
 }
 
 var errNoMaster = errors.New("there is no master")
+
+func (w *World) readHistory(q history.Query) (history.Page, error) {
+	m := w.master()
+	if m == nil {
+		return history.Page{}, errNoMaster
+	}
+	b, err := m.app.Serving()
+	if err != nil {
+		return history.Page{}, err
+	}
+	return b.History(context.Background(), q)
+}
 
 // inspect calls check for each inspected node. overlay.Simulation adds the methods that checks use.
 func (w *World) inspect(check func(node any, ms *master.Broker) error) error {

@@ -45,6 +45,8 @@ type World struct {
 	processCount int  // number of processes started so far
 	wiped        *host
 	onElected    func(*process) // if not nil, called when a node is elected
+
+	disksFailed bool // a round has had faults that can cost a part of the history
 }
 
 // Run simulates the seed of the trace until the last round ends or an invariant is violated.

@@ -93,8 +93,8 @@ function sections(t) {
  * @returns {{root: HTMLElement, refresh: () => Promise<void>}}
  */
 export default function trace(path, { id = "" }) {
-  const field = /** @type {HTMLInputElement} */ (el("input", { type: "search", value: id, required: true, placeholder: "Message ID or trace ID", "aria-label": "Message ID or trace ID" }));
-  const result = el("div", { class: "trace" }, el("p", { class: "empty" }, id ? "Searching …" : "Enter a JMSMessageID, the message-id of an AMQP message, or a W3C trace ID."));
+  const field = /** @type {HTMLInputElement} */ (el("input", { type: "search", value: id, required: true, placeholder: "Message, correlation or trace ID", "aria-label": "Message, correlation or trace ID" }));
+  const result = el("div", { class: "trace" }, el("p", { class: "empty" }, id ? "Searching …" : "Enter a JMSMessageID, the message-id of an AMQP message, a correlation ID, or a W3C trace ID."));
   const root = el("section", {}, el("form", { class: "bar", onsubmit: search }, el("h1", {}, "Trace a message"), field, el("button", { type: "submit" }, "Trace")), result);
   let wanted = id !== ""; // a trace searches the whole store, so the page does not repeat it by itself
 

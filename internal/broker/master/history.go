@@ -1,0 +1,91 @@
+package master
+
+import (
+	"context"
+	"errors"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/trace"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+	"github.com/quorate/quorate/internal/storage/history"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// note tells the history of every node when and for whom the next operations of a batch happen. by may be nil.
+// note reads the clock if n has no time, and returns the time.
+func (ms *master) note(b *store.Batch, by *trace.Label, n store.Note) int64 {
+	if n.At == 0 {
+		n.At = ms.now()
+	}
+	if n.Actor = by.Actor(); ms.upgrade.isRaised() {
+		b.Note(n)
+	}
+	return n.At
+}
+
+// CompileSelector implements history.Options.Selector.
+func CompileSelector(text string) (func(*message.Message) bool, error) {
+	sel, err := selector.Parse(text)
+	return func(m *message.Message) bool { return selects(sel, m) }, err
+}
+
+const historyOp = "read the history"
+
+// History returns a page of the messages that were consumed from a queue or a durable subscription.
+func (b *Broker) History(ctx context.Context, q history.Query) (history.Page, error) {
+	return (&Scope{b: b}).History(ctx, q)
+}
+
+// History needs the permission to browse. For a subscription that no longer exists, that is the permission for all destinations.
+func (s *Scope) History(ctx context.Context, q history.Query) (history.Page, error) {
+	ms := s.b.current()
+	if ms == nil {
+		return history.Page{}, broker.NotServing()
+	}
+	if err := s.mayReadHistory(ms, &q); err != nil {
+		return history.Page{}, err
+	}
+	page, err := ms.cfg.History.Read(ctx, q)
+	switch {
+	case errors.Is(err, history.ErrQuery):
+		return page, &broker.Error{Kind: broker.KindInvalidArgument, Op: historyOp, Err: err}
+	case err != nil:
+		return page, &broker.Error{Kind: broker.KindInternal, Op: historyOp, Err: err}
+	}
+	checked := ""
+	for i := range page.Messages { // an earlier subscription with the same name may have had another topic
+		if sub := page.Messages[i].Place.Subscription; sub != nil && sub.Topic != checked {
+			if err := s.mayReadPast(ms, message.Topics(sub.Topic)); err != nil {
+				return history.Page{}, err
+			}
+			checked = sub.Topic
+		}
+	}
+	return page, nil
+}
+
+func (s *Scope) mayReadHistory(ms *master, q *history.Query) error {
+	sub := &store.Subscription{Client: q.Client, Name: q.Subscription}
+	switch {
+	case ms.cfg.History == nil:
+		return broker.Errorf(broker.KindInvalidArgument, historyOp, "the master keeps no history, because usage.history is 0")
+	case q.Queue != "":
+		q.Queue = ms.dotted(asQueue(q.Queue)).Name
+		return s.mayReadPast(ms, asQueue(q.Queue))
+	case sub.IsInternal():
+		return broker.Errorf(broker.KindInvalidArgument, historyOp, "name a queue, or a durable subscription and its client")
+	}
+	if _, box, err := s.b.lookupDurable(historyOp, q.Client, q.Subscription); err == nil {
+		return s.mayReadPast(ms, box.dest)
+	}
+	return s.MayRead(everything)
+}
+
+// mayReadPast checks the user's permission for the history of a destination, and the destination's policy.
+func (s *Scope) mayReadPast(ms *master, d message.Destination) error {
+	if err := s.MayRead(d); err != nil || !ms.policy(d).NoHistory {
+		return err
+	}
+	return broker.Errorf(broker.KindInvalidArgument, historyOp, "the policy disableMessageHistory excludes %s", d)
+}

@@ -1,0 +1,258 @@
+package history
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+
+	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// A block has the records of consecutive entries. It does not change once readers can see it.
+type block struct {
+	first, last wal.Index // last is first-1 if the block covers no entry
+	from, until int64     // from is not after the previous block's last event, so that the blocks leave no time uncovered
+
+	records []byte // nil once the block is in a file
+	opens   bool   // the block begins a file
+
+	file      wal.Index // the first entry of that file
+	offset    int64     // of the records
+	size, sum uint32
+}
+
+const (
+	version    = 1
+	headerSize = 48
+)
+
+var (
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+	errDamaged = errors.New("an index file of the history is damaged")
+)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+func (b *block) header() []byte {
+	h := make([]byte, 4, headerSize)
+	for _, v := range []uint32{version, b.size, b.sum} {
+		h = binary.LittleEndian.AppendUint32(h, v)
+	}
+	for _, v := range []uint64{uint64(b.first), uint64(b.last), uint64(b.from), uint64(b.until)} {
+		h = binary.LittleEndian.AppendUint64(h, v)
+	}
+	binary.LittleEndian.PutUint32(h, checksum(h[4:]))
+	return h
+}
+
+func (b *block) decodeHeader(h []byte) error {
+	u32, u64 := binary.LittleEndian.Uint32, binary.LittleEndian.Uint64
+	if u32(h) != checksum(h[4:]) || u32(h[4:]) != version {
+		return errDamaged
+	}
+	b.size, b.sum = u32(h[8:]), u32(h[12:])
+	b.first, b.last, b.from, b.until = wal.Index(u64(h[16:])), wal.Index(u64(h[24:])), int64(u64(h[32:])), int64(u64(h[40:]))
+	return nil
+}
+
+// The kinds of records that are no events.
+const (
+	kindEntry = 0x80 + iota
+	kindRemark
+	kindActor
+	kindPlace
+)
+
+// The forms of a span. A higher number is spanLogged plus the distance to the span's entry.
+const (
+	spanHeld = iota
+	spanLost
+	spanLogged
+)
+
+// appendSpan encodes a span for a record of the given entry.
+func appendSpan(b []byte, s *store.Span, entry wal.Index) []byte {
+	b = binary.AppendUvarint(b, uint64(s.Size))
+	switch {
+	case s.Entry != 0:
+		return binary.AppendUvarint(binary.AppendUvarint(b, spanLogged+uint64(entry-s.Entry)), uint64(s.Offset))
+	case s.Data == nil:
+		return append(b, spanLost)
+	}
+	return append(append(b, spanHeld), s.Data...)
+}
+
+const keySize = 4
+
+// keyOf returns the key of a message's name.
+func keyOf(name []byte) uint32 { return checksum(name) }
+
+// appendHeader encodes the keys of a message, and the span of its header.
+func appendHeader(b []byte, e *store.Event) []byte {
+	at := len(b)
+	if b = append(b, 0); len(e.Header.Data) > 0 {
+		n := message.NamesOf(e.Header.Data)
+		for _, name := range [...][]byte{n.ID, n.NativeID, n.CorrelationID, n.TraceID} {
+			if len(name) > 0 {
+				b = binary.LittleEndian.AppendUint32(b, keyOf(name))
+			}
+		}
+		b[at] = byte(len(b) - at - 1)
+	}
+	return appendSpan(b, &e.Header, e.Entry)
+}
+
+func appendText[T string | []byte](b []byte, s T) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+func appendFlag(b []byte, set bool) []byte {
+	if set {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+func appendPlace(b []byte, p *store.Holder) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(append(b, kindPlace), uint64(p.ID)), uint64(p.Home))
+	b = appendFlag(appendText(appendFlag(b, p.InBin), p.Name), p.Subscription != nil)
+	if s := p.Subscription; s != nil {
+		b = appendText(appendText(appendText(b, s.Client), s.Name), s.Topic)
+	}
+	return b
+}
+
+// A record is a decoded event. Its slices point into the block.
+type record struct {
+	kind  store.EventKind
+	entry wal.Index
+	n     uint32 // the number of earlier events in the entry
+
+	at     int64
+	actor  []byte // see store.DecodeClient
+	reason uint8
+	hidden bool
+	cause  []byte
+
+	place               *store.Holder
+	pos                 store.Pos
+	arrived             wal.Index
+	job                 store.JobID
+	keys                []byte
+	header, body, whole store.Span
+}
+
+// A copyID identifies a message in one queue.
+type copyID struct {
+	home store.QueueID
+	seq  store.Seq
+}
+
+func (r *record) copyID() copyID { return copyID{r.place.Home, r.pos.Seq} }
+
+func (r *record) isArrival() bool { return r.kind == store.Enqueued || r.kind == store.Copied }
+
+// hasKey reports whether keys, from a record, include one of wanted.
+func hasKey(keys []byte, wanted []uint32) bool {
+	for ; len(keys) >= keySize; keys = keys[keySize:] {
+		key := binary.LittleEndian.Uint32(keys)
+		for _, w := range wanted {
+			if w == key {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// A scanner decodes the events of a block into its record. Fields that an event lacks keep their values.
+type scanner struct {
+	record
+	in      varint.Reader
+	counted uint32 // events of the current entry
+	places  []*store.Holder
+	actors  []listedActor
+}
+
+type listedActor struct {
+	number uint64
+	client []byte
+}
+
+func newScanner(b *block, records []byte) *scanner {
+	return &scanner{entry: b.first, in: varint.Reader{B: records}}
+}
+
+// next reports whether there is another event. The checksum has ruled out malformed records, and next stops at one.
+func (s *scanner) next() bool {
+	for in := &s.in; len(in.B) > 0; {
+		switch kind := in.Byte(); kind {
+		case kindEntry:
+			s.entry, s.counted = s.entry+wal.Index(in.Uvarint()), 0
+		case kindRemark:
+			s.at, s.actor = s.at+in.Varint(), nil
+			if i := in.Uvarint(); i > 0 && i <= uint64(len(s.actors)) {
+				s.actor = s.actors[i-1].client
+			}
+			s.reason, s.hidden, s.cause = in.Byte(), in.Byte() != 0, in.Bytes()
+		case kindActor:
+			s.actors = append(s.actors, listedActor{in.Uvarint(), in.Bytes()})
+		case kindPlace:
+			p := &store.Holder{ID: store.QueueID(in.Uvarint()), Home: store.QueueID(in.Uvarint()), InBin: in.Byte() != 0, Name: in.Text()}
+			if in.Byte() != 0 {
+				p.Subscription = &store.Subscription{Client: in.Text(), Name: in.Text(), Topic: in.Text()}
+			}
+			s.places = append(s.places, p)
+		default:
+			s.kind, s.n = store.EventKind(kind), s.counted
+			s.counted++
+			return s.readEvent() && !in.Bad
+		}
+	}
+	return false
+}
+
+func (s *scanner) readEvent() bool {
+	in := &s.in
+	switch s.kind {
+	case store.Scheduled, store.Cancelled:
+		s.job, s.keys = store.JobID(in.Uvarint()), in.Bytes()
+		s.readSpan(&s.header)
+		return true
+	case store.Uploaded:
+		s.readSpan(&s.whole)
+		s.readSpan(&s.body)
+		return true
+	}
+	place := in.Uvarint()
+	if place >= uint64(len(s.places)) {
+		return false
+	}
+	if s.place = s.places[place]; s.kind != store.Emptied {
+		s.pos = store.Pos{Lane: store.Lane(in.Byte()), Seq: store.Seq(in.Uvarint())}
+	}
+	switch s.kind {
+	case store.Enqueued:
+		s.keys = in.Bytes()
+		s.readSpan(&s.header)
+		s.readSpan(&s.body)
+	case store.Left:
+		s.arrived, s.keys = s.entry-wal.Index(in.Uvarint()), in.Bytes()
+		s.readSpan(&s.header)
+	}
+	return true
+}
+
+func (s *scanner) readSpan(span *store.Span) {
+	*span = store.Span{Size: uint32(s.in.Uvarint())}
+	switch form := s.in.Uvarint(); form {
+	case spanHeld:
+		span.Data = s.in.Take(uint64(span.Size))
+	case spanLost:
+	default:
+		span.Entry, span.Offset = s.entry-wal.Index(form-spanLogged), uint32(s.in.Uvarint())
+	}
+}

@@ -1,0 +1,161 @@
+package history
+
+import (
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// Every node has the same events for a log entry, so a node can ask the others for whatever it lacks.
+
+// A Peer is another member.
+type Peer struct {
+	Name string
+	Dial func(context.Context) (io.ReadWriteCloser, error) // opens a connection to its Serve
+}
+
+const (
+	// answerTimeout limits one request to a peer.
+	answerTimeout = 30 * time.Second
+	// maxEmptyParts is the number of parts without a result after which Read returns an empty page.
+	maxEmptyParts = 16
+)
+
+// A request has a Query or a Search. The answer is a part or a Found.
+type request struct {
+	Query   *Query
+	Search  *Search
+	Through wal.Index
+}
+
+// Serve answers one request of a peer. It checks no permission, because the peer has the same log.
+func (h *History) Serve(ctx context.Context, conn io.ReadWriter) error {
+	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(answerTimeout))
+	defer cancel()
+	var r request
+	switch err := gob.NewDecoder(conn).Decode(&r); {
+	case err != nil:
+		return err
+	case r.Search != nil:
+		return gob.NewEncoder(conn).Encode(h.searchLocal(ctx, r.Search, r.Through))
+	case r.Query == nil:
+		return errors.New("unknown request")
+	}
+	p, err := h.readLocal(ctx, r.Query)
+	if err != nil {
+		return err
+	}
+	return gob.NewEncoder(conn).Encode(p)
+}
+
+func (p *Peer) ask(ctx context.Context, r request, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(answerTimeout))
+	defer cancel()
+	conn, err := p.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the read or write reports it
+	if err := gob.NewEncoder(conn).Encode(r); err != nil {
+		return err
+	}
+	return gob.NewDecoder(conn).Decode(answer)
+}
+
+func (h *History) peers() []Peer {
+	if h.o.Peers == nil {
+		return nil
+	}
+	return h.o.Peers()
+}
+
+func (h *History) settled() wal.Index {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mu.open.last
+}
+
+// Read returns the next page of consumed messages. It reports a gap only if no other member can fill it.
+func (h *History) Read(ctx context.Context, q Query) (Page, error) {
+	if q.After == (Cursor{}) {
+		q.After = Cursor{Entry: firstEntry, Through: h.settled()}
+	}
+	var p part
+	for range maxEmptyParts {
+		var err error
+		if p, err = h.readAnywhere(ctx, &q); err != nil {
+			return Page{}, err
+		}
+		if p.Gap != nil && p.Gap.From.IsZero() && q.From.IsZero() {
+			p.Gap = nil // the query begins where the history does
+		}
+		if q.After = p.Next; len(p.Messages) > 0 || p.Gap != nil || p.Next.Entry > p.Next.Through {
+			break
+		}
+	}
+	page := Page{Gap: p.Gap, Next: p.Next, Done: p.Next.Entry > p.Next.Through}
+	for i := range p.Messages {
+		e := &p.Messages[i]
+		m, err := message.DecodeHeader(e.Header)
+		if err != nil {
+			return Page{}, fmt.Errorf("read the message before %v: %w", e.Cursor, err)
+		}
+		m.Body = e.Body
+		page.Messages = append(page.Messages, Consumed{m, e.Consumption})
+	}
+	return page, nil
+}
+
+// readAnywhere returns the part of the first node that has no gap at the cursor, or else the shortest gap.
+func (h *History) readAnywhere(ctx context.Context, q *Query) (part, error) {
+	best, err := h.readLocal(ctx, q)
+	if err != nil || best.Gap == nil {
+		return best, err
+	}
+	var silent []string
+	for _, peer := range h.peers() {
+		var p part
+		switch err := peer.ask(ctx, request{Query: q}, &p); {
+		case err != nil:
+			silent = append(silent, peer.Name)
+		case p.Gap == nil:
+			return p, nil
+		case p.Next.before(best.Next):
+			best = p
+		}
+	}
+	best.Gap.Silent = silent
+	return best, ctx.Err()
+}
+
+// Search returns the steps of the selected messages. If this node has a gap, it also searches the other members.
+// When ctx ends, the rest is a gap.
+func (h *History) Search(ctx context.Context, q Search) Found {
+	through := h.settled()
+	found := h.searchLocal(ctx, &q, through)
+	var silent []string
+	for _, peer := range h.peers() {
+		if len(found.Gaps) == 0 {
+			break
+		}
+		var other Found
+		if peer.ask(ctx, request{Search: &q, Through: through}, &other) == nil {
+			found.merge(&other)
+		} else {
+			silent = append(silent, peer.Name)
+		}
+	}
+	for i := range found.Gaps {
+		found.Gaps[i].Silent = silent
+	}
+	found.finish()
+	return found
+}

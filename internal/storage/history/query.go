@@ -1,0 +1,111 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// MaxPage is the number of messages at which a page ends.
+const MaxPage = 1000
+
+// A Query selects the consumed messages of one queue or durable subscription, which need not exist any more.
+type Query struct {
+	Queue                string // empty for a durable subscription
+	Client, Subscription string
+
+	// From and Until select the time of the acknowledgement, by the master's clock. Until is exclusive. A zero
+	// From begins where the history does, and a zero Until ends now.
+	From, Until   time.Time
+	Selector      string
+	CorrelationID string
+
+	Bodies bool
+	After  Cursor // Page.Next or Consumed.Cursor of the same query; zero for the first page
+	Limit  int    // 0 means MaxPage
+}
+
+// A Page is the next part of the answer to a Query. It has messages, or a gap, or neither, if a long search has found nothing yet.
+type Page struct {
+	Messages []Consumed // in the order of their acknowledgements
+	Gap      *Gap
+	Next     Cursor
+	Done     bool // no page follows
+}
+
+// Consumed is a message that a consumer has acknowledged.
+type Consumed struct {
+	Message *message.Message // as it was stored
+	Consumption
+}
+
+// A Consumption describes how a message has passed through a queue.
+type Consumption struct {
+	Cursor           Cursor // resumes after the message
+	At               time.Time
+	Place            store.Holder
+	Sender, Consumer store.Client // zero if unknown
+	BodySize         int
+}
+
+// A Cursor is a position in the replicated log, and so is valid on every node.
+type Cursor struct {
+	Entry   wal.Index
+	N       uint32    // the number of the entry's events that precede the position
+	Through wal.Index // the last entry when the first page was read, at which the read ends
+}
+
+func (c Cursor) before(o Cursor) bool { return c.Entry < o.Entry || c.Entry == o.Entry && c.N < o.N }
+
+const cursorFormat = "%d.%d.%d"
+
+func (c Cursor) String() string {
+	if c == (Cursor{}) {
+		return ""
+	}
+	return fmt.Sprintf(cursorFormat, c.Entry, c.N, c.Through)
+}
+
+// ErrQuery is wrapped by the error for an invalid query.
+var ErrQuery = errors.New("invalid query")
+
+// ParseCursor is the inverse of Cursor.String.
+func ParseCursor(text string) (c Cursor, err error) {
+	if text != "" && !parses(text, cursorFormat, &c.Entry, &c.N, &c.Through) || c.String() != text {
+		return Cursor{}, fmt.Errorf("%w: %.100q is no position in the history", ErrQuery, text)
+	}
+	return c, nil
+}
+
+// A Gap is a part of the history that cannot be read.
+type Gap struct {
+	First, Last wal.Index
+	From, Until time.Time // From is zero if nothing earlier is known
+	Messages    int       // the number of consumed messages that are missing, or 0 if that is unknown too
+	Reason      string
+	Silent      []string // the members that did not answer, and may have it
+}
+
+// String describes the gap in whole sentences.
+func (g *Gap) String() string {
+	moment := func(t time.Time) string { return t.UTC().Format(time.DateTime + " MST") }
+	period := "before " + moment(g.Until)
+	if !g.From.IsZero() {
+		period = "from " + moment(g.From) + " to " + moment(g.Until)
+	}
+	text := fmt.Sprintf("The history %s is missing: %s.", period, g.Reason)
+	if g.Messages > 0 {
+		text = fmt.Sprintf("The history %s lacks %d of its messages: %s.", period, g.Messages, g.Reason)
+	}
+	if len(g.Silent) > 0 {
+		text += " No answer came from " + strings.Join(g.Silent, ", ") + "."
+	}
+	return text
+}
+
+func instant(milliseconds int64) time.Time { return time.UnixMilli(milliseconds) }

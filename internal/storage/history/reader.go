@@ -1,0 +1,159 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"sort"
+
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// maxCached limits the bytes of log entries that a reader keeps.
+const maxCached = 4 << 20
+
+var errNotKept = errors.New("the message arrived in a part of the log that the history does not have")
+
+// A reader reads the blocks that a history had at one moment, and the bytes that their spans locate.
+type reader struct {
+	h      *History
+	blocks []*block
+	floor  int64 // see History.floor
+
+	entries map[wal.Index][]byte
+	cached  int
+	segment *wal.LentSegment // the last one that was read, or nil
+	first   wal.Index        // of segment
+}
+
+func (h *History) newReader() *reader {
+	return &reader{h: h, blocks: h.blocks(), floor: h.floor(), entries: map[wal.Index][]byte{}}
+}
+
+func (r *reader) close() {
+	if r.segment != nil {
+		r.h.warn(r.segment.Close())
+		r.segment = nil
+	}
+}
+
+// blockAt returns the position of the first block that ends at or after an entry.
+func (r *reader) blockAt(i wal.Index) int {
+	return sort.Search(len(r.blocks), func(k int) bool { return r.blocks[k].last >= i })
+}
+
+// scan returns a scanner for a block.
+func (r *reader) scan(b *block) (*scanner, error) {
+	records, err := r.h.recordsOf(b)
+	if r.h.warn(unlessMissing(err)); err != nil {
+		return nil, err
+	}
+	return newScanner(b, records), nil
+}
+
+// firstEntry is the first entry that can have an event. The bootstrap of a cluster takes entry 1.
+const firstEntry = 2
+
+// gapBefore returns the gap from an entry up to the block at position k, which may be the number of blocks.
+func (r *reader) gapBefore(k int, first, through wal.Index) *Gap {
+	g := &Gap{First: first, Last: through, Until: instant(r.h.now()), Reason: "no node has this part of the history"}
+	if k > 0 {
+		g.From = instant(r.blocks[k-1].until)
+	}
+	if k < len(r.blocks) {
+		g.Last, g.Until = min(r.blocks[k].first-1, through), instant(r.blocks[k].from)
+	}
+	return g
+}
+
+func unreadable(b *block) *Gap {
+	return &Gap{First: b.first, Last: b.last, From: instant(b.from), Until: instant(b.until), Reason: "a file of the history is damaged or missing"}
+}
+
+// bytes returns the contents of a span. The caller must not modify them.
+func (r *reader) bytes(s store.Span) ([]byte, error) {
+	switch {
+	case s.Size == 0 || s.Data != nil:
+		return s.Data, nil
+	case s.Entry == 0:
+		return nil, errNotKept
+	case s.Size > store.PartSize:
+		return r.uploaded(s)
+	}
+	data, err := r.entry(s.Entry)
+	if err != nil {
+		return nil, err
+	}
+	if end := uint64(s.Offset) + uint64(s.Size); end <= uint64(len(data)) {
+		return data[s.Offset:end:end], nil
+	}
+	return nil, fmt.Errorf("%w: entry %d is too short", errDamaged, s.Entry)
+}
+
+// uploaded joins the parts of a large body.
+func (r *reader) uploaded(whole store.Span) ([]byte, error) {
+	var body []byte
+	for k, next := r.blockAt(whole.Entry), whole.Entry; k < len(r.blocks) && r.blocks[k].first <= next; k++ {
+		s, err := r.scan(r.blocks[k])
+		if err != nil {
+			return nil, err
+		}
+		for next = r.blocks[k].last + 1; s.next(); {
+			if s.kind != store.Uploaded || s.whole.Entry != whole.Entry || s.whole.Offset != whole.Offset {
+				continue
+			}
+			part, err := r.bytes(s.body)
+			if err != nil {
+				return nil, err
+			}
+			if body == nil {
+				body = make([]byte, 0, whole.Size)
+			}
+			if body = append(body, part...); len(body) == int(whole.Size) {
+				return body, nil
+			}
+		}
+	}
+	return nil, errNotKept
+}
+
+func (r *reader) entry(i wal.Index) (data []byte, err error) {
+	if data, known := r.entries[i]; known {
+		return data, nil
+	}
+	l := r.h.log.Load()
+	if l != nil {
+		data, err = (*l).Entry(i)
+	}
+	if l == nil || err != nil {
+		if data, err = r.lentEntry(i); err != nil {
+			return nil, err
+		}
+	}
+	if r.cached += len(data); r.cached > maxCached {
+		clear(r.entries)
+		r.cached = len(data)
+	}
+	r.entries[i] = data
+	return data, nil
+}
+
+func (r *reader) lentEntry(i wal.Index) (data []byte, err error) {
+	var first wal.Index
+	r.h.mu.Lock()
+	if k, _ := r.h.segmentLocked(i + 1); k > 0 {
+		first = r.h.mu.segments[k-1].first
+	}
+	r.h.mu.Unlock()
+	if first == 0 {
+		return nil, errNotKept
+	}
+	if r.segment == nil || r.first != first {
+		r.close()
+		if r.segment, err = wal.OpenLent(r.h.o.FS, r.h.dir, first); err != nil {
+			return nil, err
+		}
+		r.first = first
+	}
+	return r.segment.Entry(i)
+}

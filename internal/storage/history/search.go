@@ -1,0 +1,269 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+const (
+	// MaxFound is the number of different message ids that a search follows.
+	MaxFound = 100
+	// maxSteps is the number of steps that a search keeps, because a topic may have many subscribers.
+	maxSteps = 1000
+)
+
+// A Search selects the messages that have one of some names.
+type Search struct {
+	IDs            []string // a JMSMessageID, or the id that the broker has assigned
+	TraceID        string
+	CorrelationIDs []string
+}
+
+// Selects reports whether m has one of the names, and whether that is only its correlation id.
+func (q *Search) Selects(m *message.Message) (selected, correlated bool) {
+	c, traced := message.TraceContextOf(m)
+	if slices.Contains(q.IDs, m.ID) || slices.Contains(q.IDs, m.JMSMessageID()) || traced && c.TraceID() == q.TraceID {
+		return true, false
+	}
+	correlated = m.CorrelationID != "" && slices.Contains(q.CorrelationIDs, m.CorrelationID)
+	return correlated, correlated
+}
+
+// Found is the result of a Search.
+type Found struct {
+	Steps   []Step // in the order of the log
+	Omitted int    // steps that were left out of the middle
+	More    bool   // more than MaxFound messages match
+	Gaps    []Gap  // the parts of the retention that were not searched, the oldest first
+}
+
+// A Step is an event of a message that a search has found.
+type Step struct {
+	Entry wal.Index
+	N     uint32          // the number of earlier events in the entry
+	Kind  store.EventKind // Enqueued, Left, Scheduled or Cancelled
+	At    time.Time
+
+	Place  store.Holder // for a job, zero
+	Seq    store.Seq
+	Job    store.JobID
+	Client store.Client
+	Reason uint8
+	Cause  string
+	Subject
+}
+
+// A Subject names the message of a Step.
+type Subject struct {
+	MessageID   string // the JMSMessageID
+	Destination message.Destination
+	Context     message.TraceContext // may be zero
+	Correlated  bool                 // only the correlation id matches
+}
+
+func compareSteps(a, b Step) int {
+	return cmp.Or(cmp.Compare(a.Entry, b.Entry), cmp.Compare(a.N, b.N), cmp.Compare(a.Seq, b.Seq))
+}
+
+// A searcher follows the copies of the selected messages through the blocks.
+type searcher struct {
+	*reader
+	Found
+	q       *Search
+	keys    []uint32
+	ids     [2]map[string]bool // the messages that are followed, and those among them that only correlate
+	current *Subject           // of the last arrival, or nil
+	pending map[store.QueueID]map[store.Seq]*followed
+}
+
+type followed struct {
+	*Subject
+	purged bool // a consumer can still acknowledge it
+}
+
+// searchLocal searches this node's files for the entries up to through.
+func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index) Found {
+	s := &searcher{reader: h.newReader(), q: q, ids: [2]map[string]bool{{}, {}}, pending: map[store.QueueID]map[store.Seq]*followed{}}
+	defer s.close()
+	for _, name := range slices.Concat(q.IDs, q.CorrelationIDs, []string{q.TraceID}) {
+		if name != "" {
+			s.keys = append(s.keys, keyOf([]byte(name)))
+		}
+	}
+	for k, next := 0, wal.Index(firstEntry); next <= through; k++ {
+		if k == len(s.blocks) || ctx.Err() != nil {
+			rest := s.gapBefore(k, next, through)
+			rest.Last, rest.Until, rest.Reason = through, instant(h.now()), "the search has not reached it"
+			s.addGap(rest)
+			break
+		}
+		b := s.blocks[k]
+		if b.first > next {
+			s.addGap(s.gapBefore(k, next, through))
+		}
+		if !s.searchBlock(b) {
+			s.addGap(unreadable(b))
+		}
+		next = max(next, b.last+1)
+	}
+	s.dropExpired()
+	return s.Found
+}
+
+// addGap notes a gap, unless it has expired.
+func (s *searcher) addGap(g *Gap) {
+	if g.Until.UnixMilli() >= s.floor {
+		s.Gaps = append(s.Gaps, *g)
+	}
+}
+
+// searchBlock reports whether it could read all that it needed.
+func (s *searcher) searchBlock(b *block) (complete bool) {
+	in, err := s.scan(b)
+	for complete = err == nil; err == nil && in.next(); {
+		r := &in.record
+		if r.kind != store.Copied {
+			s.current = nil
+		}
+		named := r.kind != store.Copied && r.kind != store.Emptied && r.kind != store.Uploaded
+		if named && hasKey(r.keys, s.keys) && !s.identify(r) {
+			complete = false
+		}
+		if s.current != nil || len(s.pending) > 0 {
+			s.follow(r)
+		}
+	}
+	return complete
+}
+
+// identify sets the current subject if the header confirms the keys of r. It reports whether it could read the header.
+func (s *searcher) identify(r *record) bool {
+	header, err := s.bytes(r.header)
+	if err != nil {
+		return false
+	}
+	m, err := message.DecodeHeader(header)
+	if err != nil {
+		return true // a record of the broker, and no message
+	}
+	selected, correlated := s.q.Selects(m)
+	ids, id := s.ids[0], m.JMSMessageID()
+	if correlated {
+		ids = s.ids[1]
+	}
+	if selected && !ids[id] && len(ids) == MaxFound {
+		s.More = true
+	} else if selected {
+		traced, _ := message.TraceContextOf(m)
+		ids[id], s.current = true, &Subject{id, m.Destination, traced, correlated}
+	}
+	return true
+}
+
+func (s *searcher) follow(r *record) {
+	switch r.kind {
+	case store.Scheduled, store.Cancelled:
+		if s.current != nil {
+			s.add(r, s.current, Step{Kind: r.kind, Job: r.job})
+		}
+	case store.Enqueued, store.Copied:
+		if s.current != nil && !r.place.InBin && !r.place.Subscription.IsInternal() {
+			if s.pending[r.place.Home] == nil {
+				s.pending[r.place.Home] = map[store.Seq]*followed{}
+			}
+			s.pending[r.place.Home][r.pos.Seq] = &followed{Subject: s.current}
+			s.add(r, s.current, Step{Kind: store.Enqueued, Place: *r.place, Seq: r.pos.Seq})
+		}
+	case store.Left:
+		subject := s.current
+		if f := s.pending[r.place.Home][r.pos.Seq]; f != nil {
+			subject = f.Subject
+			delete(s.pending[r.place.Home], r.pos.Seq)
+		}
+		isExit := !r.place.InBin || r.reason == store.ReasonConsumed
+		if subject != nil && isExit && !r.place.Subscription.IsInternal() {
+			s.leave(r, subject, r.pos.Seq)
+		}
+	case store.Emptied:
+		for seq, f := range s.pending[r.place.Home] {
+			if !f.purged {
+				f.purged = true
+				s.leave(r, f.Subject, seq)
+			}
+		}
+	}
+}
+
+// leave adds the exit of a copy. A hidden exit hides the arrival too.
+func (s *searcher) leave(r *record, subject *Subject, seq store.Seq) {
+	if r.hidden {
+		s.Steps = slices.DeleteFunc(s.Steps, func(e Step) bool { return e.Place.Home == r.place.Home && e.Seq == seq })
+	} else {
+		s.add(r, subject, Step{Kind: store.Left, Place: *r.place, Seq: seq})
+	}
+}
+
+func (s *searcher) add(r *record, subject *Subject, e Step) {
+	e.Entry, e.N, e.At, e.Subject, e.Client = r.entry, r.n, instant(r.at), *subject, store.DecodeClient(r.actor)
+	if e.Kind == store.Left || e.Kind == store.Cancelled {
+		e.Reason, e.Cause = r.reason, string(r.cause)
+	}
+	if s.Steps = append(s.Steps, e); len(s.Steps) == 2*maxSteps {
+		s.shorten()
+	}
+}
+
+// shorten leaves out the steps in the middle that exceed maxSteps.
+func (f *Found) shorten() {
+	if over := len(f.Steps) - maxSteps; over > 0 {
+		f.Steps, f.Omitted = slices.Delete(f.Steps, maxSteps/2, maxSteps/2+over), f.Omitted+over
+	}
+}
+
+// dropExpired drops the steps of the messages that left before the retention, whose files may be kept for other messages.
+func (s *searcher) dropExpired() {
+	current := map[string]bool{}
+	for i := range s.Steps {
+		e := &s.Steps[i]
+		f := s.pending[e.Place.Home][e.Seq]
+		if e.At.UnixMilli() >= s.floor || f != nil && !f.purged {
+			current[e.MessageID] = true
+		}
+	}
+	s.Steps = slices.DeleteFunc(s.Steps, func(e Step) bool { return !current[e.MessageID] })
+}
+
+// merge adds the result of another node. What remains a gap is what both lack.
+func (f *Found) merge(other *Found) {
+	f.Steps = append(f.Steps, other.Steps...)
+	f.Omitted, f.More = max(f.Omitted, other.Omitted), f.More || other.More
+	var common []Gap
+	for _, a := range f.Gaps {
+		for _, b := range other.Gaps {
+			both := a
+			if b.First > a.First {
+				both.First, both.From = b.First, b.From
+			}
+			if b.Last < a.Last {
+				both.Last, both.Until = b.Last, b.Until
+			}
+			if both.First <= both.Last {
+				common = append(common, both)
+			}
+		}
+	}
+	f.Gaps = common
+}
+
+// finish puts the steps in order, each once.
+func (f *Found) finish() {
+	slices.SortStableFunc(f.Steps, compareSteps)
+	f.Steps = slices.CompactFunc(f.Steps, func(a, b Step) bool { return compareSteps(a, b) == 0 })
+	f.shorten()
+}
