@@ -144,13 +144,26 @@ func (l *loader) realm(e *element, name string, certificates bool) access.Module
 	return chain
 }
 
-// modules reads an entry of login.config and the files that its login modules need.
-func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) {
+// loginFile returns the path of login.config.
+func (l *loader) loginFile() string {
 	defer l.props.enterJava()()
 	file, given := l.props.lookupOr("java.security.auth.login.config", filepath.Join(l.props.builtin["activemq.conf"], "login.config"))
 	if given {
-		file = FilePath(strings.TrimPrefix(file, "=")) // in Java, a second = means that this is the only login configuration
+		return FilePath(strings.TrimPrefix(file, "=")) // in Java, a second = means that this is the only login configuration
 	}
+	return file
+}
+
+// anyLDAPHost reports whether the JVM options turn off the check of the host name for ldaps.
+func (l *loader) anyLDAPHost() bool {
+	value, set := l.property("com.sun.jndi.ldap.object.disableEndpointIdentification")
+	return set && (value == "" || strings.EqualFold(value, "true"))
+}
+
+// modules reads an entry of login.config and the files that its login modules need.
+func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) {
+	defer l.props.enterJava()()
+	file := l.loginFile()
 	data, err := l.readAccess(file)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot load the login modules: %w", err)
@@ -174,7 +187,8 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 		text, err := l.props.expand(text)
 		return text, withoutQuotedText(err)
 	}
-	chain, remarks, err := realms[i].Build(access.Reading{Dir: filepath.Dir(file), Expand: expand, Decrypt: l.decrypt, Trust: l.applyJavaTrust, Read: l.readAccess})
+	chain, remarks, err := realms[i].Build(access.Reading{Dir: filepath.Dir(file), Expand: expand, Decrypt: l.decrypt, Trust: l.applyJavaTrust, Read: l.readAccess,
+		AnyLDAPHost: l.anyLDAPHost()})
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -254,6 +268,7 @@ func (l *loader) authorization(e *element, path string) {
 func (l *loader) ldapAuthorizationMap(e *element, path string) {
 	a := &l.target.access
 	l.attributesAndChildren(e, path)
+	a.ldap.AnyHost = l.anyLDAPHost()
 	var err error
 	if a.ldap.Authentication, err = l.expandAndDecrypt(e.attr("authentication")); err == nil {
 		a.ldapMap, err = access.NewDirectoryMap(a.ldap, l.applyJavaTrust)

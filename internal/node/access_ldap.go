@@ -25,7 +25,8 @@ type ldapPoller struct {
 	ctx     context.Context      // lifetime of the node
 	source  *access.DirectoryMap // origin of the current permissions; nil before the first successful query
 	next    time.Time
-	lastErr string // last query error, to log it only once
+	lastErr string          // last query error, to log it only once
+	skipped map[string]bool // warnings of the last successful query, to log each only once
 }
 
 // An ldapResult is the outcome of one LDAP query for permissions.
@@ -85,10 +86,21 @@ func (a *ldapPoller) apply(now time.Time, result ldapResult) {
 	if changes := g.Changes(old); first || len(changes) > 0 {
 		a.n.log.Info(fmt.Sprintf("Loaded permissions from the LDAP server: %s", strings.Join(changes, "; ")))
 		a.n.applyGuard(g)
-		for _, reason := range skipped {
+	}
+	a.logSkipped(skipped)
+}
+
+// logSkipped logs the new warnings of a query. A warning can arise while the permissions stay the same, as when the server
+// withholds a new entry.
+func (a *ldapPoller) logSkipped(reasons []string) {
+	current := map[string]bool{}
+	for _, reason := range reasons {
+		if !a.skipped[reason] && !current[reason] {
 			a.n.log.Warn("Check the permissions on the LDAP server", "reason", reason)
 		}
+		current[reason] = true
 	}
+	a.skipped = current
 }
 
 func (a *ldapPoller) logFailure(err error) {

@@ -93,7 +93,7 @@ func sameModule(a, b Module) bool {
 		switch c := c.(type) {
 		case *Directory:
 			d := *c
-			d.latest, d.tls = nil, nil
+			d.latest, d.tls, d.timeout = nil, nil, 0
 			return d
 		case Guest:
 			return c

@@ -44,6 +44,8 @@ type Reading struct {
 	// Trust adds the CAs that Java would trust to the TLS configuration for an LDAP server or token
 	// issuer.
 	Trust func(*tls.Config) error
+	// AnyLDAPHost accepts a trusted certificate of an ldaps address even if it names another host.
+	AnyLDAPHost bool
 }
 
 // Build creates the login modules of a realm. An unsupported module or option is an error, because

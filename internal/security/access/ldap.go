@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,8 +16,10 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 )
 
-// ldapLoginTimeout limits the total time of all LDAP requests for one login.
-const ldapLoginTimeout = 4 * time.Second
+const (
+	ldapLoginTimeout  = 20 * time.Second // default of the option loginTimeout; a connector waits 30 s for a login
+	ldapLoginPatience = 2 * time.Second
+)
 
 // MostAsking is the maximum number of concurrent LDAP logins. Each login uses its own connection.
 // The limit keeps the node from running out of file descriptors after a failover, when all clients
@@ -34,7 +37,6 @@ type Directory struct {
 	groupsOf  lookup
 	groupName string // attribute that holds a group's name; empty disables the group search
 	expand    string // filter for parent groups; empty disables nested groups
-	timeout   time.Duration
 }
 
 // A lookup describes an LDAP search.
@@ -44,12 +46,12 @@ type lookup struct {
 	subtree bool
 }
 
-// ldapOptions are the options of the LDAPLoginModule. The option startTLS is Quorate only: the Java
-// module supports only ldaps.
+// ldapOptions are the options of the LDAPLoginModule. The options startTLS and loginTimeout are Quorate only:
+// the Java module supports only ldaps, and waits without a limit.
 var ldapOptions = []string{
 	"initialContextFactory", "connectionURL", "connectionUsername", "connectionPassword", "connectionProtocol", "authentication",
 	"userBase", "userSearchMatching", "userSearchSubtree", "roleBase", "roleName", "roleSearchMatching", "roleSearchSubtree", "userRoleName",
-	"expandRoles", "expandRolesMatching", "encryptionAlgorithm", "startTLS",
+	"expandRoles", "expandRolesMatching", "encryptionAlgorithm", "encryptionPassword", "passwordEnvName", "startTLS", "loginTimeout",
 }
 
 // ldap builds an LDAP module from its options.
@@ -70,11 +72,15 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	if v, set := c.Option("startTLS"); set && at.unencrypted() && !slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(v)) {
 		return nil, nil, fmt.Errorf("startTLS=%.40q would send passwords unencrypted: use true or false", v)
 	}
+	at.anyHost, at.patience = from.AnyLDAPHost, timing.Timeout(ldapLoginPatience)
+	if at.timeout, err = c.loginTimeout(); err != nil {
+		return nil, nil, err
+	}
 	d := &Directory{
 		server:    at,
 		users:     lookup{at.absoluteDN(text("userBase")), text("userSearchMatching"), yes("userSearchSubtree")},
 		ownGroups: text("userRoleName"), groupName: text("roleName"),
-		timeout: timing.Timeout(ldapLoginTimeout), groupsOf: lookup{at.absoluteDN(text("roleBase")), text("roleSearchMatching"), yes("roleSearchSubtree")},
+		groupsOf: lookup{at.absoluteDN(text("roleBase")), text("roleSearchMatching"), yes("roleSearchSubtree")},
 	}
 	if yes("expandRoles") {
 		d.expand = text("expandRolesMatching")
@@ -86,6 +92,19 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 		return nil, nil, err
 	}
 	return d, nil, cmp.Or(d.checkMechanism(text("authentication")), d.validate(yes("expandRoles")))
+}
+
+// loginTimeout returns the limit for all LDAP requests of one login.
+func (c *Configured) loginTimeout() (time.Duration, error) {
+	text, set := c.Option("loginTimeout")
+	if !set {
+		return timing.Timeout(ldapLoginTimeout), nil
+	}
+	ms, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || ms <= 0 {
+		return 0, fmt.Errorf("loginTimeout=%.40q: must be a positive number of milliseconds", text)
+	}
+	return time.Duration(ms) * time.Millisecond, nil
 }
 
 // quotedExclusion matches quotes that Java's MessageFormat removes. With them, a filter would exclude no entry.
@@ -136,37 +155,29 @@ func (d *Directory) answer(a *Attempt, groups []string, err error) answer {
 		return answer{verdict: passed, user: a.User, groups: groups}
 	}
 	if !errors.Is(err, errBadCredentials) {
-		a.err = fmt.Errorf("LDAP server %s: %w", d.name(), err)
+		a.err = err
 	}
 	return answer{}
 }
 
 // authenticate verifies the password of a user and returns the user's groups. An empty password
 // skips the verification.
-func (d *Directory) authenticate(ctx context.Context, user, password string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.timeout)
-	defer cancel()
-	c, err := d.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { c.Close() })()
-	found, err := d.users.search(c, []string{cmp.Or(d.ownGroups, "1.1")}, user)
-	if err != nil {
-		return nil, err
-	}
+func (d *Directory) authenticate(ctx context.Context, user, password string) (groups []string, err error) {
+	err = d.ask(ctx, func(c *ldapConn) (err error) {
+		groups, err = d.authenticateAt(c, user, password)
+		return err
+	})
+	return groups, err
+}
+
+func (d *Directory) authenticateAt(c *ldapConn, user, password string) ([]string, error) {
+	found, err := d.users.search(c, cmp.Or(d.ownGroups, "1.1"), user)
 	if len(found) == 0 {
-		return nil, errBadCredentials
+		return nil, cmp.Or[error](err, rejection{errBadCredentials})
 	}
 	entry := found[0]
 	if password != "" {
-		if err := c.Bind(entry.DN, password); ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
-			return nil, errBadCredentials
-		} else if err != nil {
-			return nil, err
-		}
-		if err := d.bind(c.Conn); err != nil {
+		if err := d.verify(c, entry.DN, password); err != nil {
 			return nil, err
 		}
 	}
@@ -178,34 +189,60 @@ func (d *Directory) authenticate(ctx context.Context, user, password string) ([]
 		return groups, nil
 	}
 	more, err := d.memberships(c, entry.DN, user)
+	if password == "" && errors.Is(err, errCut) { // after an error, a user who is logged in would keep revoked groups
+		err = nil
+	}
 	return append(groups, more...), err
 }
 
-// memberships returns the names of a user's groups, including the parent groups if expandRoles is
-// set.
-func (d *Directory) memberships(c *ldapConn, dn, user string) (names []string, err error) {
-	found, err := d.groupsOf.search(c, []string{d.groupName}, dn, user)
-	seen := map[string]bool{}
-	for err == nil && len(found) > 0 {
-		g := found[0]
-		found = found[1:]
-		if seen[g.DN] {
-			continue
-		}
-		seen[g.DN] = true
-		names = append(names, g.GetEqualFoldAttributeValues(d.groupName)...)
-		if d.expand != "" {
-			var above []*ldap.Entry
-			above, err = lookup{d.groupsOf.base, d.expand, d.groupsOf.subtree}.search(c, []string{d.groupName}, g.DN)
-			found = append(found, above...)
-		}
+// outOfService lists the results of a bind that concern the server, not the user.
+var outOfService = []uint16{ldap.LDAPResultOperationsError, ldap.LDAPResultBusy, ldap.LDAPResultUnavailable, ldap.LDAPResultOther, ldap.ErrorNetwork}
+
+// verify binds as a user, and then as connectionUsername again.
+func (d *Directory) verify(c *ldapConn, dn, password string) error {
+	c.SetTimeout(max(c.limit, d.timeout/2)) // the server may hash the password, or wait for a second factor
+	err := c.Bind(dn, password)
+	c.SetTimeout(c.limit)
+	_, fromServer := errors.AsType[*ldap.Error](err)
+	switch {
+	case err == nil:
+		return d.bind(c.Conn)
+	case ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials):
+		return rejection{errBadCredentials}
+	case fromServer && !ldap.IsErrorAnyOf(err, outOfService...):
+		return rejection{fmt.Errorf("LDAP server %s: %w", d.name(), err)}
 	}
-	return names, err
+	return err
+}
+
+// memberships returns the names of a user's groups, including the parent groups if expandRoles is
+// set. With errCut, it returns a part of them.
+func (d *Directory) memberships(c *ldapConn, dn, user string) (names []string, cut error) {
+	parents := lookup{d.groupsOf.base, d.expand, d.groupsOf.subtree}
+	seen := map[string]bool{}
+	level, err := d.groupsOf.search(c, d.groupName, dn, user)
+	for !failed(err) {
+		cut = cmp.Or(cut, err)
+		var added []string
+		for _, g := range level {
+			if !seen[g.DN] {
+				seen[g.DN], added = true, append(added, g.DN)
+				names = append(names, g.GetEqualFoldAttributeValues(d.groupName)...)
+			}
+		}
+		if d.expand == "" || len(added) == 0 {
+			return names, cut
+		}
+		var above [][]*ldap.Entry
+		above, err = askAll(added, func(group string) ([]*ldap.Entry, error) { return parents.search(c, d.groupName, group) })
+		level = slices.Concat(above...)
+	}
+	return nil, err
 }
 
 // search returns the matching entries. It substitutes the escaped values for {0} and {1} in the
-// filter.
-func (l lookup) search(c *ldapConn, attributes []string, values ...string) ([]*ldap.Entry, error) {
+// filter. With errCut, it returns a part of the entries.
+func (l lookup) search(c *ldapConn, attribute string, values ...string) ([]*ldap.Entry, error) {
 	places := []string{"''", "'"} // as in Java's MessageFormat
 	for i, v := range values {
 		places = append(places, fmt.Sprintf("{%d}", i), ldap.EscapeFilter(v))
@@ -215,11 +252,14 @@ func (l lookup) search(c *ldapConn, attributes []string, values ...string) ([]*l
 	if l.subtree {
 		scope = ldap.ScopeWholeSubtree
 	}
-	r, err := c.Search(ldap.NewSearchRequest(c.rebase(l.base), scope, ldap.NeverDerefAliases, 0, 0, false, filter, attributes, nil))
+	found, err := c.search(c.rebase(l.base), scope, filter, attribute)
 	if err != nil {
-		return nil, fmt.Errorf("search %s below %q: %w", l.filter, c.rebase(l.base), err)
+		err = fmt.Errorf("search %s below %q: %w", l.filter, c.rebase(l.base), err)
 	}
-	return r.Entries, nil
+	if failed(err) {
+		return nil, err
+	}
+	return found.Entries, err
 }
 
 // lenientSyntax matches an escaped special character, or the text between two terms of a filter.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,9 +15,8 @@ import (
 )
 
 const (
-	mapTimeout      = 30 * time.Second // for all requests of one Read
-	mapPageSize     = 500              // entries per response, because many servers limit the size
-	maxEntries      = 100_000          // maximum number of entries per search
+	mapTimeout      = 2 * time.Minute // for all requests of one Read
+	mapPatience     = 4 * time.Second
 	mapPollInterval = 10 * time.Second // polling interval, used where ActiveMQ relies on change notifications from the server
 )
 
@@ -35,6 +35,7 @@ type DirectorySettings struct {
 	GroupObjectClass, UserObjectClass, GroupNameAttribute, UserNameAttribute string
 
 	Authentication string // only checked, because every bind is a simple one
+	AnyHost        bool   // see Reading.AnyLDAPHost
 
 	RefreshInterval time.Duration // a negative value polls every mapPollInterval, in place of ActiveMQ's change notifications
 	RefreshDisabled bool          // read the permissions only once
@@ -52,7 +53,6 @@ type DirectoryMap struct {
 	server
 	settings DirectorySettings
 	bases    []mapBase
-	timeout  time.Duration
 }
 
 // A mapBase is the search base for one kind of destination.
@@ -72,6 +72,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 	if err := errors.Join(at.checkMechanism(s.Authentication), at.trust(trust)); err != nil {
 		return nil, err
 	}
+	at.anyHost, at.timeout, at.patience = s.AnyHost, mapTimeout, mapPatience
 	at.user, at.password = s.ConnectionUsername, s.ConnectionPassword
 	if at.user == "" || at.password == "" {
 		return nil, errors.New("connectionUsername and connectionPassword are both required, as in ActiveMQ")
@@ -79,7 +80,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 	for _, filter := range []*string{&s.AdminPermissionGroupSearchFilter, &s.ReadPermissionGroupSearchFilter, &s.WritePermissionGroupSearchFilter} {
 		*filter = strictFilter(*filter)
 	}
-	m := &DirectoryMap{server: at, settings: s, timeout: mapTimeout}
+	m := &DirectoryMap{server: at, settings: s}
 	for _, b := range []struct {
 		name, dn string
 		kind     Kind
@@ -117,26 +118,16 @@ func (m *DirectoryMap) Every() time.Duration {
 func (m *DirectoryMap) Same(o *DirectoryMap) bool { return o != nil && m.settings == o.settings }
 
 // Read reads all permissions from the LDAP server. It skips invalid entries and returns a
-// description of each. On an error it returns no partial result.
+// description of each. If the server withholds entries, the result has a part of the permissions, and a description of
+// the cause. On an error, Read returns no partial result.
 func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
-	defer cancel()
-	c, err := m.connect(ctx)
+	var r mapReader
+	err := m.ask(ctx, func(c *ldapConn) error {
+		r = mapReader{DirectoryMap: m, c: c, found: map[Destination]*Entry{}, members: map[string]principal{}}
+		return r.read()
+	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("LDAP server %s: %w", m.name(), err)
-	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { c.Close() })()
-	r := mapReader{DirectoryMap: m, c: c.Conn, found: map[Destination]*Entry{}, members: map[string]principal{}}
-	for _, b := range m.bases {
-		for _, right := range []Right{Read, Write, Create} {
-			if err := r.search(b, right); err != nil {
-				return nil, nil, fmt.Errorf("LDAP server %s: %w", m.name(), err)
-			}
-		}
-	}
-	if !r.baseFound { // the server may not be populated yet, so return an error, which causes a retry
-		return nil, nil, fmt.Errorf("LDAP server %s: %w: %q, %q and %q", m.name(), errNoBase, m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
+		return nil, nil, err
 	}
 	return r.permissions(), r.skipped, nil
 }
@@ -146,7 +137,7 @@ var errNoBase = errors.New("none of the search bases exists")
 // A mapReader holds the state of one DirectoryMap.Read.
 type mapReader struct {
 	*DirectoryMap
-	c         *ldap.Conn
+	c         *ldapConn
 	found     map[Destination]*Entry
 	temp      *Entry
 	members   map[string]principal // by distinguished name
@@ -158,6 +149,20 @@ type mapReader struct {
 type principal struct {
 	name string // empty if the entry is neither a group nor a user, or is both
 	user bool
+}
+
+func (r *mapReader) read() error {
+	for _, b := range r.bases {
+		for _, right := range []Right{Read, Write, Create} {
+			if err := r.search(b, right); err != nil {
+				return err
+			}
+		}
+	}
+	if !r.baseFound { // the server may not be populated yet, so return an error, which causes a retry
+		return fmt.Errorf("%w: %q, %q and %q", errNoBase, r.bases[0].dn, r.bases[1].dn, r.bases[2].dn)
+	}
+	return nil
 }
 
 func (r *mapReader) permissions() *Permissions {
@@ -177,36 +182,71 @@ func (r *mapReader) permissions() *Permissions {
 func (r *mapReader) search(b mapBase, right Right) error {
 	s := &r.settings
 	filter := [...]string{Read: s.ReadPermissionGroupSearchFilter, Write: s.WritePermissionGroupSearchFilter, Create: s.AdminPermissionGroupSearchFilter}[right]
-	found, err := r.c.SearchWithPaging(ldap.NewSearchRequest(b.dn, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, maxEntries, 0, false, filter, []string{s.PermissionGroupMemberAttribute}, nil), mapPageSize)
+	found, err := r.c.search(b.dn, ldap.ScopeWholeSubtree, filter, s.PermissionGroupMemberAttribute)
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
 		r.skipped = append(r.skipped, fmt.Sprintf("the search base %q does not exist", b.dn))
 		return nil
 	}
+	if errors.Is(err, errCut) {
+		r.incomplete(b, fmt.Sprintf("search %s below %q: %v", filter, b.dn, err))
+		found.Entries, err = r.withSiblings(found.Entries, filter)
+	}
+	if err == nil {
+		err = r.resolveMembers(found.Entries)
+	}
 	if err != nil {
 		return fmt.Errorf("search %s below %q: %w", filter, b.dn, err)
 	}
+	if len(found.Referrals) > 0 {
+		r.incomplete(b, fmt.Sprintf("search %s below %q: referrals are not followed: %s", filter, b.dn, strings.Join(found.Referrals, " ")))
+	}
 	r.baseFound = true
 	for _, e := range found.Entries {
-		if err := r.addEntry(b, right, e); err != nil {
-			return err
-		}
+		r.addEntry(b, right, e)
 	}
 	return nil
 }
 
+// incomplete records that entries below a search base may be missing.
+func (r *mapReader) incomplete(b mapBase, cause string) {
+	r.skipped = append(r.skipped, "permissions may be missing: "+cause)
+	if b.kind == TempQueue && r.temp == nil { // a base without entries would allow all users
+		r.temp = &Entry{At: b.dn}
+	}
+}
+
+// withSiblings completes a cut result with the matching entries that have the same parents. As in ActiveMQ, the last entry for
+// a destination replaces the others, so a part of them could grant more than all of them.
+func (r *mapReader) withSiblings(cut []*ldap.Entry, filter string) ([]*ldap.Entry, error) {
+	parents := map[string]bool{}
+	for _, e := range cut {
+		parents[parentDN(e.DN)] = true
+	}
+	families, err := askAll(slices.Sorted(maps.Keys(parents)), func(dn string) ([]*ldap.Entry, error) {
+		found, err := r.c.search(dn, ldap.ScopeSingleLevel, filter, r.settings.PermissionGroupMemberAttribute)
+		if err != nil {
+			return nil, unlessUnreadable(err)
+		}
+		return found.Entries, nil
+	})
+	return slices.Concat(families...), err
+}
+
+// firstComponent matches the first component of a distinguished name, with its comma.
+var firstComponent = regexp.MustCompile(`^(\\.|[^,\\])*, ?`)
+
+func parentDN(name string) string { return firstComponent.ReplaceAllString(name, "") }
+
 // addEntry grants a permission to the members of an LDAP entry.
-func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
+func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) {
 	to, why := r.entry(b, e.DN)
 	if to == nil {
 		r.skipped = append(r.skipped, fmt.Sprintf("%q: %s", e.DN, why))
-		return nil
+		return
 	}
 	var groups, users []string
 	for _, dn := range e.GetEqualFoldAttributeValues(r.settings.PermissionGroupMemberAttribute) {
-		p, err := r.member(dn)
-		switch {
-		case err != nil:
-			return err
+		switch p := r.members[dn]; {
 		case p.name == "":
 			r.skipped = append(r.skipped, fmt.Sprintf("%q: member %q is not a known group or user", e.DN, dn))
 		case p.user:
@@ -216,7 +256,6 @@ func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
 		}
 	}
 	to.set(right, groups, users)
-	return nil
 }
 
 // escapeOrSpecial matches an escape sequence, or a character that RFC 4514 permits only in one.
@@ -248,7 +287,7 @@ func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 	}
 	d := Destination{b.kind, strings.ReplaceAll(dn.RDNs[1].Attributes[0].Value, "$", ">")}
 	if r.found[d] == nil {
-		r.found[d] = &Entry{Kind: d.Kind, Pattern: d.Name, At: strings.TrimPrefix(name[strings.Index(name, ",")+1:], " ")}
+		r.found[d] = &Entry{Kind: d.Kind, Pattern: d.Name, At: parentDN(name)}
 	}
 	return r.found[d], ""
 }
@@ -258,33 +297,54 @@ func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 var unreadableEntry = []uint16{ldap.LDAPResultNoSuchObject, ldap.LDAPResultInvalidDNSyntax, ldap.LDAPResultReferral, ldap.LDAPResultNamingViolation,
 	ldap.LDAPResultInsufficientAccessRights, ldap.LDAPResultAliasProblem, ldap.LDAPResultAliasDereferencingProblem}
 
+// unlessUnreadable returns nil for an error that concerns one entry.
+func unlessUnreadable(err error) error {
+	if errors.Is(err, errCut) || ldap.IsErrorAnyOf(err, unreadableEntry...) {
+		return nil
+	}
+	return err
+}
+
+// resolveMembers adds the members of entries to r.members.
+func (r *mapReader) resolveMembers(entries []*ldap.Entry) error {
+	var unknown []string
+	for _, e := range entries {
+		for _, dn := range e.GetEqualFoldAttributeValues(r.settings.PermissionGroupMemberAttribute) {
+			if _, known := r.members[dn]; !known {
+				r.members[dn], unknown = principal{}, append(unknown, dn)
+			}
+		}
+	}
+	found, err := askAll(unknown, r.member)
+	for i, p := range found {
+		r.members[unknown[i]] = p
+	}
+	return err
+}
+
 // member resolves a distinguished name to a group or a user. With legacyGroupMapping, it derives a
 // group from the name without a query.
 func (r *mapReader) member(dn string) (principal, error) {
 	if r.settings.LegacyGroupMapping {
 		return principal{name: strings.NewReplacer("cn=", "", "CN=", "").Replace(dn)}, nil
 	}
-	if p, known := r.members[dn]; known {
-		return p, nil
-	}
 	s := &r.settings
-	found, err := r.c.Search(ldap.NewSearchRequest(dn, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false, "(objectClass=*)", []string{"objectClass", s.GroupNameAttribute, s.UserNameAttribute}, nil))
-	if err != nil && !ldap.IsErrorAnyOf(err, unreadableEntry...) {
+	found, err := r.c.search(dn, ldap.ScopeBaseObject, anyEntry, "objectClass", s.GroupNameAttribute, s.UserNameAttribute)
+	if unlessUnreadable(err) != nil {
 		return principal{}, fmt.Errorf("read entry %q: %w", dn, err)
 	}
-	var p principal
-	if err == nil && len(found.Entries) == 1 {
-		e := found.Entries[0]
-		is := func(class string) bool {
-			return slices.ContainsFunc(e.GetEqualFoldAttributeValues("objectClass"), func(c string) bool { return strings.EqualFold(c, class) })
-		}
-		switch group, user := is(s.GroupObjectClass), is(s.UserObjectClass); {
-		case group && !user:
-			p = principal{name: e.GetEqualFoldAttributeValue(s.GroupNameAttribute)}
-		case user && !group:
-			p = principal{e.GetEqualFoldAttributeValue(s.UserNameAttribute), true}
-		}
+	if err != nil || len(found.Entries) != 1 {
+		return principal{}, nil
 	}
-	r.members[dn] = p
-	return p, nil
+	e := found.Entries[0]
+	is := func(class string) bool {
+		return slices.ContainsFunc(e.GetEqualFoldAttributeValues("objectClass"), func(c string) bool { return strings.EqualFold(c, class) })
+	}
+	switch group, user := is(s.GroupObjectClass), is(s.UserObjectClass); {
+	case group && !user:
+		return principal{name: e.GetEqualFoldAttributeValue(s.GroupNameAttribute)}, nil
+	case user && !group:
+		return principal{e.GetEqualFoldAttributeValue(s.UserNameAttribute), true}, nil
+	}
+	return principal{}, nil
 }

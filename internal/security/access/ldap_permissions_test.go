@@ -140,7 +140,7 @@ func TestDirectoryMapIsNotAwaited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.timeout = time.Hour
+	m.timeout, m.patience = time.Hour, time.Hour
 	if _, _, err := m.Read(ctx); err == nil {
 		t.Error("Read succeeded")
 	}

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -158,14 +157,11 @@ func TestDeadDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	s.timeout, s.patience = time.Minute, time.Minute
 	for range 2 {
-		c, err := s.connect(ctx)
-		if err != nil {
+		if err := s.ask(t.Context(), func(*ldapConn) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		c.Close()
 	}
 	if n := asked.Load(); n != 1 {
 		t.Errorf("the dead server was contacted %d times", n)
@@ -247,6 +243,7 @@ func TestDirectoryIsRefused(t *testing.T) {
 		`connectionURL="ldap://x" userSearchMatching="(uid={0})" startTLS=on`: "true or false",
 		`connectionURL="ldap://x" userSearchMatching="(uid={0})" startTLS=""`: "true or false",
 		`connectionURL="ldaps://x" authentication="DIGEST-MD5"`:               "userSearchMatching has no {0}",
+		`connectionURL="ldap://x" loginTimeout="5s"`:                          "milliseconds",
 		`connectionURL="ldap://x" userSerchMatching="(uid={0})"`:              "unknown option userSerchMatching",
 	} {
 		r := realms(t, `x { org.apache.activemq.jaas.LDAPLoginModule required `+options+`; };`)

@@ -2,9 +2,11 @@ package access_test
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/internal/config"
@@ -50,5 +52,40 @@ func TestLDAPOffersOnlyTheEnabledCiphers(t *testing.T) {
 				t.Errorf("got the suites %x, want %x", got, suite)
 			}
 		})
+	}
+}
+
+func TestLDAPHostName(t *testing.T) {
+	const anyHost = "-Dcom.sun.jndi.ldap.object.disableEndpointIdentification=true"
+	root := ca.New(t, "root")
+	unnamed := func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil }
+	for name, c := range map[string]struct {
+		server *ca.Pair
+		option string
+		want   bool
+	}{
+		"common name":          {root.Issue(t, "localhost", unnamed), "", true},
+		"other host":           {root.Issue(t, "other", unnamed), "", false},
+		"any host":             {root.Issue(t, "other", unnamed), anyHost, true},
+		"any host, unknown CA": {ca.New(t, "other").Issue(t, "localhost"), anyHost, false},
+	} {
+		var secured atomic.Bool
+		_, port, _ := net.SplitHostPort(access.FakeDirectory(t, func(conn net.Conn) {
+			own := tls.Certificate{Certificate: [][]byte{c.server.Cert.Raw}, PrivateKey: c.server.Key}
+			secure := tls.Server(conn, &tls.Config{Certificates: []tls.Certificate{own}})
+			secured.Store(secure.Handshake() == nil)
+		}))
+		dir := t.TempDir()
+		ca.File(t, dir, "login.config", fmt.Appendf(nil, `a { org.apache.activemq.jaas.LDAPLoginModule required connectionURL="ldaps://localhost:%s" userSearchMatching="(uid={0})"; };`, port))
+		cfg, _, err := config.Load(config.Sources{
+			File:    ca.File(t, dir, "activemq.xml", []byte(`<broker><plugins><jaasAuthenticationPlugin configuration="a"/></plugins></broker>`)),
+			Options: []string{"-Djavax.net.ssl.trustStore=" + ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert)), c.option},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := cfg.Access.Enter(access.Attempt{User: "ann", Password: "a"}); secured.Load() != c.want {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

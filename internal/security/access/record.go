@@ -62,7 +62,7 @@ func userSource(c Checker) string {
 	case *Certificates:
 		text += cmp.Or(c.source, c.file)
 	case *Directory:
-		text += fmt.Sprint(slices.Sorted(slices.Values(c.urls)), c.roots[0], c.users)
+		text += fmt.Sprint(slices.Sorted(strings.FieldsSeq(c.name())), c.roots[0], c.users)
 	case *tokens:
 		text += fmt.Sprint(c.verifier.Issuer, c.verifier.Audiences)
 	}
@@ -233,7 +233,7 @@ func (m Modules) lookUp(ctx context.Context, user string) (map[int]answer, error
 		case err == nil:
 			found[i] = answer{verdict: passed, groups: groups}
 		case !errors.Is(err, errBadCredentials):
-			return nil, fmt.Errorf("LDAP server %s: %w", d.name(), err)
+			return nil, err
 		}
 	}
 	return found, nil

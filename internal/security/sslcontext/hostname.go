@@ -36,7 +36,12 @@ func commonNameMatches(c *x509.Certificate, host string) bool {
 
 // ForHost returns a copy of cfg for a connection to host. The copy verifies the server as crypto/tls does, except that
 // [Named] checks the host name. The ServerName, InsecureSkipVerify and callbacks of cfg keep their meaning.
-func ForHost(cfg *tls.Config, host string) *tls.Config {
+func ForHost(cfg *tls.Config, host string) *tls.Config { return verifying(cfg, host, verifyServer) }
+
+// ForAnyHost is like [ForHost], but accepts a trusted certificate for another host.
+func ForAnyHost(cfg *tls.Config, host string) *tls.Config { return verifying(cfg, host, verifyIssuer) }
+
+func verifying(cfg *tls.Config, host string, verify func([]*x509.Certificate, *tls.Config) ([][]*x509.Certificate, error)) *tls.Config {
 	own := cfg.Clone()
 	own.ServerName = cmp.Or(cfg.ServerName, host)
 	if cfg.InsecureSkipVerify {
@@ -44,7 +49,7 @@ func ForHost(cfg *tls.Config, host string) *tls.Config {
 	}
 	own.InsecureSkipVerify, own.VerifyPeerCertificate = true, nil // VerifyConnection does both instead
 	own.VerifyConnection = func(s tls.ConnectionState) (err error) {
-		if s.VerifiedChains, err = verifyServer(s.PeerCertificates, own); err != nil {
+		if s.VerifiedChains, err = verify(s.PeerCertificates, own); err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 		}
 		return runCallbacks(cfg, s)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -32,8 +33,8 @@ var (
 )
 
 // New starts a server with the given LDIF entries and makes this process trust its certificate. It
-// skips the test if slapd is not installed.
-func New(t *testing.T, entries string) *Server {
+// skips the test if slapd is not installed. Each setting is a line of slapd.conf for the database.
+func New(t *testing.T, entries string, settings ...string) *Server {
 	t.Helper()
 	for _, name := range []string{"slapd", "slapadd"} {
 		if _, err := os.Stat("/usr/sbin/" + name); err != nil {
@@ -60,9 +61,10 @@ suffix dc=x
 rootdn cn=root,dc=x
 rootpw secret
 directory %[1]s
+%[2]s
 access to attrs=userPassword by anonymous auth by * none
 access to * by dn.exact=cn=root,dc=x read by * none
-`, s.dir))
+`, s.dir, strings.Join(settings, "\n")))
 	ldif := ca.File(t, s.dir, "entries.ldif", []byte(entries))
 	if out, err := exec.Command("/usr/sbin/slapadd", "-f", s.dir+"/slapd.conf", "-l", ldif).CombinedOutput(); err != nil {
 		t.Fatalf("slapadd: %v\n%s", err, out)
