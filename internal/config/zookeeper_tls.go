@@ -29,6 +29,7 @@ func (l *loader) zkSecure() bool {
 		zk.Secure = false
 		return false
 	}
+	l.zkLogin()
 	own := l.zkOptions(zk)
 	if l.precedence("store.zkSecure") == 0 {
 		l.dependsOn(zkPrefix+"client.secure", "false")

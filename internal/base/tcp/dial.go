@@ -4,6 +4,9 @@
 // On every lookup, a resolver waits 5 s for a dead name server before it tries the next one. The
 // lookup and the connection attempt therefore have separate timeouts, and the previous result is
 // used while a lookup is slow.
+//
+// A server can accept connections and still be useless, like a ZooKeeper server without a quorum. Each dial of a name and
+// port therefore begins with the address after the one that the previous dial has reached.
 package tcp
 
 import (
@@ -12,6 +15,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -38,7 +42,8 @@ type Dialer struct {
 
 	mu struct {
 		sync.Mutex
-		cache map[string]cacheEntry // by host name
+		cache   map[string]cacheEntry // by host name
+		reached map[string]netip.Addr // by host:port
 	}
 
 	// Tests replace these functions.
@@ -113,14 +118,14 @@ func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a l
 		if !ok || ctx.Err() != nil || unknownHost {
 			return nil, a.err
 		}
-		c, err := d.race(ctx, network, port, p.addrs)
+		c, err := d.dialNext(ctx, network, host, port, p.addrs)
 		if err != nil {
 			return nil, fmt.Errorf("%w; using the last known address: %w", a.err, err)
 		}
 		return c, nil
 	}
 	d.store(host, cacheEntry{addrs: a.addrs})
-	return d.race(ctx, network, port, a.addrs)
+	return d.dialNext(ctx, network, host, port, a.addrs)
 }
 
 // dialCached connects to the cached addresses of a name. It returns nil if there are none, or if
@@ -131,7 +136,7 @@ func (d *Dialer) dialCached(ctx context.Context, network, host, port string) net
 	if !ok || time.Since(p.usedAt) < cacheReuseDelay {
 		return nil
 	}
-	c, err := d.race(ctx, network, port, p.addrs)
+	c, err := d.dialNext(ctx, network, host, port, p.addrs)
 	if err != nil {
 		return nil
 	}
@@ -155,14 +160,33 @@ func (d *Dialer) store(host string, p cacheEntry) {
 	d.mu.cache[host] = p
 }
 
+// dialNext connects to one of the addresses of host, in rotation.
+func (d *Dialer) dialNext(ctx context.Context, network, host, port string, addrs []netip.Addr) (net.Conn, error) {
+	name := net.JoinHostPort(host, port)
+	d.mu.Lock()
+	first := slices.Index(addrs, d.mu.reached[name]) + 1
+	d.mu.Unlock()
+	won := d.race(ctx, network, port, slices.Concat(addrs[first:], addrs[:first]))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mu.reached == nil || len(d.mu.reached) >= maxNames {
+		d.mu.reached = make(map[string]netip.Addr)
+	}
+	if won.err == nil {
+		d.mu.reached[name] = won.addr
+	}
+	return won.conn, won.err
+}
+
 type attempt struct {
+	addr netip.Addr
 	conn net.Conn
 	err  error
 }
 
 // race connects to one of the addresses. It starts the next attempt when the previous one fails or
 // has taken headStart. It returns the first connection, or the first error if all attempts fail.
-func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.Addr) (net.Conn, error) {
+func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.Addr) attempt {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	attempts := make(chan attempt)
@@ -176,11 +200,11 @@ func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.A
 		}
 		select {
 		case <-start:
-			address := net.JoinHostPort(addrs[begun].Unmap().String(), port)
+			addr := addrs[begun]
 			begun++
 			go func() {
-				c, err := d.dial(ctx, network, address)
-				attempts <- attempt{c, err}
+				c, err := d.dial(ctx, network, net.JoinHostPort(addr.Unmap().String(), port))
+				attempts <- attempt{addr, c, err}
 			}()
 			next.Reset(headStart)
 		case a := <-attempts:
@@ -188,7 +212,7 @@ func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.A
 			if a.err == nil {
 				cancel()
 				discard(attempts, begun-ended)
-				return a.conn, nil
+				return a
 			}
 			if failed == nil {
 				failed = a.err
@@ -196,7 +220,7 @@ func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.A
 			next.Reset(0)
 		}
 	}
-	return nil, failed
+	return attempt{err: failed}
 }
 
 // discard waits for n attempts and closes their connections.

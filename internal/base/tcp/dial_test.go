@@ -254,3 +254,15 @@ func TestLoopback(t *testing.T) {
 		t.Errorf("no port: %v", err)
 	}
 }
+
+func TestAddressesOfANameRotate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &fakeNetwork{names: map[string][]string{"zk": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}, alive: []string{"10.0.0.1:2181", "10.0.0.3:2181"}}
+		d := w.dialer()
+		for _, want := range []string{"10.0.0.1:2181", "10.0.0.3:2181", "10.0.0.1:2181"} {
+			if got, _ := timedDial(t, d, "zk:2181"); got != want {
+				t.Errorf("reached %s, want %s", got, want)
+			}
+		}
+	})
+}

@@ -114,7 +114,7 @@ func (c *checkedConn) explainReadError(err error) error {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("the server accepted the connection but sent no response within %v", c.limit)
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("the server closed the connection without a response; if the port requires TLS, set zkSecure")
+		return errors.New("the server closed the connection without a response: it has no quorum, or too many clients; if the port requires TLS, set zkSecure")
 	}
 	return explainAlert(err)
 }

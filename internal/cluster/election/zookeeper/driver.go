@@ -232,7 +232,7 @@ func (d *Driver) runSession(ctx context.Context, r *reconnectLog) error {
 		}
 		if trouble.report(d.log, err) {
 			changed = after(ctx, tick/4)
-			d.setTrouble("ZooKeeper rejects this node's requests: " + err.Error())
+			d.setTrouble("ZooKeeper rejects this node's requests: " + err.Error() + remedy(err))
 		} else {
 			d.setTrouble("")
 		}

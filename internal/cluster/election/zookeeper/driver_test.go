@@ -69,6 +69,7 @@ func TestDriver(t *testing.T) {
 		"the path is deleted":                   pathIsDeleted,
 		"another node has the name":             nameIsTakenOver,
 		"an unreadable path":                    unreadablePath,
+		"a closed parent":                       closedParent,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

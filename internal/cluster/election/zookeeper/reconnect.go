@@ -94,13 +94,24 @@ func (p *errorLog) report(log *slog.Logger, err error) bool {
 		return false
 	case err.Error() != p.lastLogged:
 		p.lastLogged = err.Error()
-		text := "ZooKeeper: " + p.lastLogged
-		if errors.Is(err, zk.ErrNoAuth) {
-			text += ": the path's ACL does not match this node's zkPassword. Grant access with setAcl; until then the nodes elect a master without ZooKeeper"
-		}
-		log.Warn(text)
+		log.Warn("ZooKeeper: " + p.lastLogged + remedy(err))
 	}
 	return true
+}
+
+// loginRequired is the library's text for ZooKeeper's error SESSIONCLOSEDREQUIRESASLAUTH, for which it has no value.
+const loginRequired = "unknown error: -124"
+
+// remedy returns the text to append to the error of a request, or "".
+func remedy(err error) string {
+	switch {
+	case errors.Is(err, zk.ErrNoAuth):
+		return ": the path's ACL does not match this node's zkPassword, or needs a SASL login, which is not supported. " +
+			"Grant access with setAcl; until then the nodes elect a master without ZooKeeper"
+	case strings.Contains(err.Error(), loginRequired):
+		return ": the server requires a login, and SASL is not supported. Replace zkAddress by peers, which needs no ZooKeeper"
+	}
+	return ""
 }
 
 // rejoin delays repeated registrations in ZooKeeper. If two running nodes have the same ID, each

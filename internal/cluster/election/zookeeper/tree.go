@@ -3,8 +3,8 @@ package zookeeper
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
-	"strings"
 
 	"github.com/go-zookeeper/zk"
 )
@@ -52,22 +52,30 @@ func (t *tree) prepare() error {
 	if t.prepared {
 		return nil
 	}
-	at := ""
-	for _, part := range strings.Split(strings.Trim(t.path, "/"), "/") {
-		at += "/" + part
-		ok, _, err := t.s.conn.Exists(at)
-		if err == nil && !ok {
-			acl := t.parentACL
-			if at == t.path {
-				acl = t.acl
-			}
-			_, err = t.s.conn.Create(at, nil, 0, acl)
-		}
-		if err != nil && !errors.Is(err, zk.ErrNodeExists) {
-			return fmt.Errorf("create %s: %w", at, err)
-		}
+	ok, _, err := t.s.conn.Exists(t.path)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", t.path, err)
 	}
-	t.prepared = true
+	if !ok {
+		err = t.create(t.path, t.acl)
+	}
+	t.prepared = err == nil
+	return err
+}
+
+// create creates a znode, and those of its parents that are missing. It asks nothing about the other parents, which
+// may be unreadable above a chroot.
+func (t *tree) create(at string, acl []zk.ACL) error {
+	_, err := t.s.conn.Create(at, nil, 0, acl)
+	if parent := path.Dir(at); errors.Is(err, zk.ErrNoNode) && parent != "/" {
+		if err := t.create(parent, t.parentACL); err != nil {
+			return err
+		}
+		_, err = t.s.conn.Create(at, nil, 0, acl)
+	}
+	if err != nil && !errors.Is(err, zk.ErrNodeExists) {
+		return fmt.Errorf("create %s: %w", at, err)
+	}
 	return nil
 }
 

@@ -1,9 +1,12 @@
 package zookeeper
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
 	"time"
+
+	"github.com/go-zookeeper/zk"
 )
 
 // nameIsTakenOver checks that a node detects the loss of its znode after the path was recreated and
@@ -43,5 +46,28 @@ func nameIsTakenOver(t *testing.T, e testEnsemble) {
 	must(first.refresh())
 	if !first.removed() || second.removed() {
 		t.Error("a node mistakes another node's znode for its own")
+	}
+}
+
+// closedParent checks that a node creates its path below a chroot whose parent it may not read.
+func closedParent(t *testing.T, e testEnsemble) {
+	c := observer(t, e)
+	createOpenPath(t, e, c)
+	if _, err := c.Create(e.path+"/chroot", nil, 0, zk.WorldACL(zk.PermAll)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.SetACL(e.path, zk.DigestACL(zk.PermAll, "root", "secret"), -1); err != nil {
+		t.Fatal(err)
+	}
+	s, err := (&ensemble{servers: e.Addrs(), timeout: 10 * time.Second, log: slog.New(slog.DiscardHandler)}).connect(t.Context(), waitTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.close()
+	for range 2 { // the second node finds the path
+		node := newTree(s, e.path+"/chroot/a/b/orders", "record", false)
+		if err := errors.Join(node.prepare(), node.refresh()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
