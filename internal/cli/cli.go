@@ -36,6 +36,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // Run is like Main, but a node that it starts uses world as its environment.
 func Run(ctx context.Context, world node.World, args []string, stdout, stderr io.Writer) int {
+	surviveClosedOutput()
 	root := New(world)
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -52,6 +53,8 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 		return 0
 	case exited:
 		return int(code)
+	case isClosedOutput(err):
+		return int(exitClosedOutput)
 	case errors.Is(err, context.Canceled):
 		fmt.Fprintln(stderr, "quorate: "+printable(strings.NewReplacer(context.Canceled.Error(), "interrupted", "\n", "; ").Replace(err.Error())))
 		return int(exitInterrupted)

@@ -162,7 +162,6 @@ func confirmRecover(dir string) confirmation {
 // that the command can remove its temporary files. Leftover hard links would keep the disk space of
 // tables that the node later deletes.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
-	signal.Ignore(syscall.SIGPIPE) // a closed output fails the write instead of killing the process
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // a command under nohup must continue
 		signals = append(signals, syscall.SIGHUP)

@@ -20,7 +20,7 @@ func TestCommandReference(t *testing.T) {
 const referenceIntro = "# Commands\n\n" +
 	"<!-- Generated from the command tree. To update: go test ./internal/cli -run TestCommandReference -update -->\n\n" +
 	"`quorate COMMAND --help` and the man pages describe each command and its flags. The exit status is 0 after success,\n" +
-	"1 after a complete or partial failure, 2 for an invalid command line, and 130 after an interruption.\n"
+	"1 after a complete or partial failure, 2 for an invalid command line, 130 after an interruption, and 141 if the reader of the output has ended.\n"
 
 func commandReference(root *cobra.Command) string {
 	var b strings.Builder

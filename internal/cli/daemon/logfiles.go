@@ -43,9 +43,22 @@ func OpenLog(cfg *config.Config, asActiveMQ bool, level *slog.LevelVar) (*slog.L
 	}
 	var out io.Writer = f
 	if both {
-		out = io.MultiWriter(os.Stdout, f)
+		out = everyWriter{f, os.Stdout}
 	}
 	return slog.New(logging.New(out, cfg.Log.Format, level)), f.Close, nil
+}
+
+// An everyWriter writes to all its writers, even if one fails. With io.MultiWriter, a closed output would end the log file.
+type everyWriter []io.Writer
+
+// Write implements io.Writer.
+func (all everyWriter) Write(p []byte) (int, error) {
+	var errs []error
+	for _, w := range all {
+		_, err := w.Write(p)
+		errs = append(errs, err)
+	}
+	return len(p), errors.Join(errs...)
 }
 
 // isStdout reports whether standard output is redirected to the named file, as it is for a node in

@@ -3,8 +3,10 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -35,5 +37,14 @@ func testRotate(t *testing.T, name, output string) {
 	last, errLast := os.ReadFile(name + ".1")
 	if err != nil || errLast != nil || len(kept) != maxOldLogs || string(last) != fmt.Sprintf("line %d", maxOldLogs+2) {
 		t.Errorf("kept %v, the last is %q, %v", kept, last, errLast)
+	}
+}
+
+func TestFailedOutputDoesNotEndTheLogFile(t *testing.T) {
+	reader, closed := io.Pipe()
+	reader.Close()
+	var file strings.Builder
+	if _, err := io.WriteString(everyWriter{closed, &file}, "line"); err == nil || file.String() != "line" {
+		t.Errorf("the file has %q, and the error is %v", &file, err)
 	}
 }
