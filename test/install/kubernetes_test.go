@@ -42,7 +42,7 @@ users: [{name: t, user: {token: secret}}], clusters: [{name: t, cluster: {server
 		"--token-auth-file="+file("tokens"), "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16", "--disable-admission-plugins=ServiceAccount")
 	k.kubectl.await("get", "--raw", "/readyz")
 	k.kubectl.await("label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
-	k.env.background("kube-controller-manager", "--kubeconfig="+file("config"), "--controllers=statefulset-controller,endpointslice-controller,garbage-collector-controller", "--leader-elect=false", "--secure-port=0")
+	k.env.background("kube-controller-manager", "--kubeconfig="+file("config"), "--controllers=statefulset-controller,disruption-controller,endpointslice-controller,garbage-collector-controller", "--leader-elect=false", "--secure-port=0")
 	return k
 }
 

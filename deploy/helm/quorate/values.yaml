@@ -68,6 +68,10 @@ service:
 # Time allowed for a node to transfer leadership, move its clients and stop.
 terminationGracePeriodSeconds: 60
 
+# Whether admission policies keep a rolling update from restarting a pod while another pod is down. They need
+# Kubernetes 1.30, and the right to create a ValidatingAdmissionPolicy, which has no namespace. See docs/kubernetes.md.
+admissionPolicy: true
+
 # required: no two nodes share a machine. preferred: nodes share a machine only if there are too few machines.
 antiAffinity: required
 

@@ -58,6 +58,33 @@ These checks and values.schema.json refuse such values first.
 {{- end }}
 
 {{- /*
+quorate.checkRestart refuses an upgrade that would restart a ready pod while a pod with a lower ordinal is down, unless the policies
+of restarts.yaml are in place to delay that restart. The argument is the list of the context and the checksum of the new pod template.
+*/}}
+{{- define "quorate.checkRestart" }}
+{{- $context := first . }}
+{{- $name := include "quorate.name" $context }}
+{{- $namespace := $context.Release.Namespace }}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $restarts := and $set (ne (dig "metadata" "annotations" "quorate/pod" "" $set) (last .)) (ne (dig "spec" "updateStrategy" "type" "" $set) "OnDelete") }}
+{{- $policy := include "quorate.policy" $context }}
+{{- if and $restarts (not (and $policy (lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicyBinding" "" (print "pod." $policy)))) }}
+{{- $down := "" }}
+{{- range until (int $set.spec.replicas) }}
+{{- $podName := printf "%s-%d" $name . }}
+{{- $pod := lookup "v1" "Pod" $namespace $podName }}
+{{- $ready := false }}
+{{- range dig "status" "conditions" list $pod }}{{ if and (eq .type "Ready") (eq .status "True") }}{{ $ready = not $pod.metadata.deletionTimestamp }}{{ end }}{{ end }}
+{{- if not $ready }}{{ $down = $podName }}
+{{- else if $down }}
+{{- $patch := `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}` }}
+{{- fail (printf "this upgrade would restart %s while %s is not ready: wait until all pods are ready. If that pod needs this upgrade, run this command, repeat the upgrade, and delete the pods one at a time, beginning with that pod. Then set the type back to RollingUpdate.\n\nkubectl -n %s patch statefulset %s -p '%s'\n" $podName $down $namespace $name $patch) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /*
 quorate.checkKept refuses an upgrade that would open a cluster, hide its store or reset the limits of its bin. With any --set or
 --values, Helm drops all earlier values. The check depends on the ConfigMap, because the StatefulSet is deleted to grow the volumes.
 */}}

@@ -14,7 +14,7 @@ Without the value clusters, the template is rendered once with the root context,
 {{- if and $root.Values.securityToken (not $entry.securityToken) }}
 {{- $_ := set $values "securityToken" (printf "%s/%s" $entry.name $root.Values.securityToken | sha256sum) }}
 {{- end }}
-{{- $context := dict "Cluster" $entry.name "Values" $values "Release" $root.Release "Chart" $root.Chart }}
+{{- $context := dict "Cluster" $entry.name "Values" $values "Release" $root.Release "Chart" $root.Chart "Capabilities" $root.Capabilities }}
 {{- with include $template $context | trim }}
 ---
 {{ . }}

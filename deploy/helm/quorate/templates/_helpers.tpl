@@ -26,6 +26,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
+{{- /* The end of the names of one cluster's admission policies, or nothing if the cluster has none. Policies have no namespace. */}}
+{{- define "quorate.policy" -}}
+{{- $wanted := and (ne (toString .Values.admissionPolicy) "false") (gt (int .Values.replicas) 1) }}
+{{- if and $wanted (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}{{ include "quorate.name" . }}.{{ .Release.Namespace }}{{ end }}
+{{- end }}
+
 {{- /* The replication addresses. Each node has a stable DNS name that survives a change of its IP address. */}}
 {{- define "quorate.peers" -}}
 {{- $name := include "quorate.name" . }}

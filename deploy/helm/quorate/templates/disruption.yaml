@@ -1,6 +1,6 @@
 {{- define "quorate.disruption" -}}
 {{- if gt (int .Values.replicas) 1 }}
-# One node at a time may be evicted, regardless of the state of the others.
+# A drain evicts a ready pod only while all other pods are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
