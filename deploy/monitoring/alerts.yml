@@ -156,12 +156,21 @@ groups:
           summary: "The certificate {{ $labels.subject }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Replace the keyStore. The node reloads it without a restart."
       - alert: QuorateFilesNearlyUsed
-        expr: process_open_fds{job="quorate"} / process_max_fds{job="quorate"} > 0.85
+        # A node reserves descriptors for its store. With a low limit, clients use up their share long before the process does.
+        expr: |
+          sum without (connector) (quorate_connector_connections) / quorate_connection_limit > 0.85
+          or process_open_fds{job="quorate"} / process_max_fds{job="quorate"} > 0.85
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the available file descriptors"
           description: "At the limit, new clients are refused. Raise LimitNOFILE, or check for clients that leak connections."
+      - alert: QuorateClientsRefused
+        expr: increase(quorate_connector_refused_total[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The connector {{ $labels.connector }} of {{ $labels.instance }} refuses clients at a connection limit"
+          description: "Raise LimitNOFILE or maximumConnections, or check for clients that leak connections."
 
   - name: quorate-messages
     rules:
@@ -217,9 +226,10 @@ groups:
           summary: "A message has waited in {{ $labels.destination }} of {{ $labels.broker }} for {{ $value | humanizeDuration }}"
           description: "Run `quorate queue why {{ $labels.destination }}` to see the cause."
       - alert: QuorateLoginsFail
-        expr: sum by (broker, instance, protocol) (rate(quorate_login_failures_total[5m])) > 0.2
+        # One application fails only twice a minute: the node delays each refusal, and the client waits before it retries.
+        expr: sum by (broker, instance, protocol) (increase(quorate_login_failures_total[5m])) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} logins per second are failing on {{ $labels.instance }} over {{ $labels.protocol }}"
+          summary: "{{ $value | humanize }} logins have failed in 5 minutes on {{ $labels.instance }} over {{ $labels.protocol }}"
           description: "An application uses an outdated password, or an attacker is guessing passwords. The audit log shows the user names and addresses."

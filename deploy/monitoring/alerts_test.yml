@@ -130,8 +130,8 @@ tests:
       - {series: 'quorate_disk_room_bytes{broker="b", instance="n2"}', values: '60000-60x400'}
       - {series: 'activemq_broker_store_percent_usage{broker="b", instance="n1"}', values: '91x400'}
       - {series: 'quorate_certificate_expiry_timestamp_seconds{broker="b", instance="n1", subject="CN=n1"}', values: '864000x400'}
-      - {series: 'process_open_fds{job="quorate", instance="n1"}', values: '950x400'}
-      - {series: 'process_max_fds{job="quorate", instance="n1"}', values: '1000x400'}
+      - {series: 'process_open_fds{job="quorate", broker="b", instance="n1"}', values: '950x400'}
+      - {series: 'process_max_fds{job="quorate", broker="b", instance="n1"}', values: '1000x400'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 95m
@@ -142,6 +142,41 @@ tests:
           - {labels: '{alertname="QuorateStoreNearlyFull", instance="n1"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpires", instance="n1"}', value: 1}
           - {labels: '{alertname="QuorateFilesNearlyUsed", instance="n1"}', value: 1}
+
+  - name: clients use up their share of 4,096 descriptors
+    interval: 15s
+    input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x60'}
+      - {series: 'process_open_fds{job="quorate", broker="b", instance="n1"}', values: '3110x60'}
+      - {series: 'process_max_fds{job="quorate", broker="b", instance="n1"}', values: '4096x60'}
+      - {series: 'quorate_connection_limit{job="quorate", broker="b", instance="n1"}', values: '3080x60'}
+      - {series: 'quorate_connector_connections{job="quorate", broker="b", instance="n1", connector="openwire"}', values: '2000x60'}
+      - {series: 'quorate_connector_connections{job="quorate", broker="b", instance="n1", connector="stomp"}', values: '1080x60'}
+      - {series: 'quorate_connector_refused_total{job="quorate", broker="b", instance="n1", connector="openwire"}', values: '0x60'}
+      - {series: 'quorate_connector_refused_total{job="quorate", broker="b", instance="n1", connector="stomp"}', values: '0x30 1x30'}
+    promql_expr_test:
+      - expr: count by (alertname, connector) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="QuorateFilesNearlyUsed"}', value: 1}
+          - {labels: '{alertname="QuorateClientsRefused", connector="stomp"}', value: 1}
+
+  - name: a slow disk, repeated elections and a node that does not become ready
+    interval: 15s
+    input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x120'}
+      - {series: 'quorate_log_flush_seconds_bucket{broker="b", instance="n1", le="1"}', values: '0+90x120'}
+      - {series: 'quorate_log_flush_seconds_bucket{broker="b", instance="n1", le="2.5"}', values: '0+95x120'}
+      - {series: 'quorate_log_flush_seconds_bucket{broker="b", instance="n1", le="+Inf"}', values: '0+95x120'}
+      - {series: 'quorate_elections_total{broker="b", instance="n1"}', values: '1x19 2x19 3x19 4x19 5x19 6x20'}
+      - {series: 'quorate_node_ready{broker="b", instance="n2"}', values: '0x120'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 28m
+        exp_samples:
+          - {labels: '{alertname="QuorateFlushesSlow"}', value: 1}
+          - {labels: '{alertname="QuorateElectionsRepeat"}', value: 1}
+          - {labels: '{alertname="QuorateNodeNotReady"}', value: 1}
 
   - name: stalled queues
     interval: 15s
@@ -154,7 +189,7 @@ tests:
       - {series: 'activemq_queue_consumers{broker="b", instance="n1", destination="ActiveMQ.DLQ"}', values: '0x200'}
       - {series: 'activemq_queue_messages{broker="b", instance="n1", destination="ActiveMQ.DLQ"}', values: '200+5x200'}
       - {series: 'activemq_queue_oldest_message_seconds{broker="b", instance="n1", destination="forgotten"}', values: '4000x200'}
-      - {series: 'quorate_login_failures_total{broker="b", instance="n1", protocol="stomp"}', values: '0+30x200'}
+      - {series: 'quorate_login_failures_total{broker="b", instance="n1", protocol="stomp"}', values: '0+0.43x200'} # one client, every 35 s
     promql_expr_test:
       - expr: count by (alertname, destination) (ALERTS{alertstate="firing"})
         eval_time: 45m

@@ -140,6 +140,7 @@ func (f *metrics) recordLogin(protocol string, failed bool) {
 func (n *Node) Figures() model.Figures {
 	f := n.metrics.snapshot(time.Now())
 	f.Flushes, f.Commits = n.replica.Latencies()
+	f.MaxClients = n.files.clients
 	f.DiskSize, f.DiskRoom = n.space.total.Load(), max(n.space.available.Load(), 0)
 	if f.DiskSize == 0 || f.DiskRoom == math.MaxInt64 {
 		f.DiskSize, f.DiskRoom = -1, -1

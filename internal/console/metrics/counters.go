@@ -17,6 +17,9 @@ func (p *page) counters(f model.Figures) {
 	p.single("quorate_promotion_failures_total", "Times that this node was elected and failed to start serving clients.", float64(f.Failures))
 	p.single("quorate_without_master_seconds_total", "Total time without a master, as seen by this node.", f.Headless.Seconds())
 	p.single("quorate_last_failover_seconds", "Duration of this node's last promotion, from the loss of the previous master until this node accepted clients.", f.Failover.Seconds())
+	if f.MaxClients > 0 {
+		p.single("quorate_connection_limit", "Client connections that the descriptor limit allows, for all connectors together.", float64(f.MaxClients))
+	}
 	if f.DiskSize >= 0 {
 		p.single("quorate_disk_size_bytes", "Size of the disk that holds the store.", float64(f.DiskSize))
 		p.single("quorate_disk_room_bytes", "Free space on the store's disk that is available for messages.", float64(f.DiskRoom))

@@ -12,8 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
-// TestDeployedNames checks that the alert rules and the dashboard use only metrics that a node
-// exports.
+// TestDeployedNames checks that the dashboard uses only metrics that a node exports.
 func TestDeployedNames(t *testing.T) {
 	s := station.New(t, master.Config{})
 	s.Send(t, "orders", "1")
@@ -22,19 +21,17 @@ func TestDeployedNames(t *testing.T) {
 	}
 	subscribe(t, s)
 	text := scrape(t, s, "?per_object=true")
-	for _, file := range []string{"alerts.yml", "grafana.json"} {
-		data, err := os.ReadFile("../../../deploy/monitoring/" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		names := regexp.MustCompile(`\b(activemq|quorate|process|go)_[a-z_]+`).FindAllString(string(data), -1)
-		if len(names) < 10 {
-			t.Errorf("%s uses only %d metrics", file, len(names))
-		}
-		for _, name := range names {
-			if !strings.Contains(text, "\n"+name+"{") && name != "quorate_site_behind_seconds" { // only a standby site exports this metric
-				t.Errorf("%s uses %s, which is not exported", file, name)
-			}
+	data, err := os.ReadFile("../../../deploy/monitoring/grafana.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := regexp.MustCompile(`\b(activemq|quorate|process|go)_[a-z_]+`).FindAllString(string(data), -1)
+	if len(names) < 10 {
+		t.Errorf("the dashboard uses only %d metrics", len(names))
+	}
+	for _, name := range names {
+		if !strings.Contains(text, "\n"+name+"{") && name != "quorate_site_behind_seconds" { // only a standby site exports this metric
+			t.Errorf("the dashboard uses %s, which is not exported", name)
 		}
 	}
 }

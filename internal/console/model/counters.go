@@ -22,6 +22,8 @@ type Figures struct {
 
 	Logins []Logins // by protocol
 
+	MaxClients int // connections that the descriptor limit allows; 0 on a standby site
+
 	DiskSize, DiskRoom int64 // size of the disk and free space available to clients, in bytes; -1 if unknown
 
 	Certificates []Certificate

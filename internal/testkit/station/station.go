@@ -114,6 +114,7 @@ func (s *Station) Figures() model.Figures {
 	end := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	return model.Figures{
 		Flushes: h.Look(), Commits: h.Look(), Elections: 3, Promotions: 1, Headless: 2 * time.Second, Failover: 40 * time.Millisecond, DiskSize: 1 << 40, DiskRoom: 1 << 39,
+		MaxClients:   3000,
 		Logins:       []model.Logins{{Protocol: "stomp", Accepted: 5, Failed: 2}},
 		Certificates: []model.Certificate{{Subject: "CN=node1", Expires: end.AddDate(1, 0, 0)}, {Subject: "CN=node1", Expires: end}},
 	}
