@@ -138,7 +138,7 @@ func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 			n, err = number(h, math.MinInt32, math.MaxInt32)
 			w.GroupSequence = int32(n)
 		case "destination", "content-length", "receipt", "transaction", "message-id", "redelivered", "subscription", "JMSXUserID",
-			"JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "timestamp", "ack", "original-destination", "browser",
+			"JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "timestamp", "ack",
 			frame.HeaderProducer, frame.HeaderSequence: // reserved, so ignored
 		default:
 			properties = append(properties, wire.Property{Name: h.Name, Value: h.Value})

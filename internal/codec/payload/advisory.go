@@ -19,6 +19,16 @@ func (a Advisory) Text(name string) string {
 
 var messageClasses = map[message.Format]string{message.Text: "Text", message.Bytes: "Bytes", message.Map: "Map", message.Stream: "Stream", message.Object: "Object"}
 
+// JavaClass returns the simple name of ActiveMQ's class for a message.
+func JavaClass(m *message.Message) string { return "ActiveMQ" + messageClasses[m.Format] + "Message" }
+
+var destinationClasses = strings.NewReplacer("temp-", "Temp", "queue", "Queue", "topic", "Topic")
+
+// DestinationClass returns the simple name of ActiveMQ's class for a destination.
+func DestinationClass(d message.Destination) string {
+	return "ActiveMQ" + destinationClasses.Replace(d.Kind.String())
+}
+
 // Class returns the Java class of the command that ActiveMQ attaches to the advisory, or "" if there
 // is none. about is the message of the event, and may be nil.
 func (a Advisory) Class(about *message.Message) string {
@@ -44,7 +54,7 @@ func (a Advisory) Class(about *message.Message) string {
 		if about == nil {
 			return "ActiveMQMessage"
 		}
-		return "ActiveMQ" + messageClasses[about.Format] + "Message"
+		return JavaClass(about)
 	}
 	return ""
 }

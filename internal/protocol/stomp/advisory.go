@@ -3,7 +3,6 @@ package stomp
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
@@ -138,8 +137,6 @@ func idObject(class, id string) xstream.Element {
 	return object(class, "connectionId", connection, "sessionId", session, "value", value)
 }
 
-var destinationClasses = strings.NewReplacer("temp-", "Temp", "queue", "Queue", "topic", "Topic")
-
 func destinationObject(d message.Destination) xstream.Element {
-	return object("ActiveMQ"+destinationClasses.Replace(d.Kind.String()), "string", d.Name)
+	return object(payload.DestinationClass(d), "string", d.Name)
 }

@@ -112,11 +112,12 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 	if !m.ReplyTo.IsZero() {
 		b = s.appendDestination(b, "reply-to", m.ReplyTo)
 	}
-	if _, o := d.Addresses(); !o.IsZero() {
-		b = s.appendDestination(b, "original-destination", o)
+	_, original := d.Addresses()
+	if !original.IsZero() {
+		b = s.appendDestination(b, "original-destination", original)
 	}
 	for _, p := range payload.Properties(m) {
-		if !becomesHeader(m, p) {
+		if !becomesHeader(m, original, p) {
 			continue
 		}
 		if p.Name == frame.HeaderDuplicate {
@@ -130,10 +131,19 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 }
 
 // becomesHeader reports whether a property of m is delivered. It must not pass for one of the broker's headers,
-// although clients trim names and a character without an escape becomes a space.
-func becomesHeader(m *message.Message, p message.Property) bool {
-	name := strings.TrimFunc(p.Name, func(r rune) bool { return r <= ' ' || r == ':' || unicode.IsSpace(r) })
+// although clients trim names and a character without an escape becomes a space. original is the broker's value of
+// original-destination.
+func becomesHeader(m *message.Message, original message.Destination, p message.Property) bool {
+	isPadding := func(r rune) bool { return r <= ' ' || r == ':' || unicode.IsSpace(r) }
+	name := strings.TrimFunc(p.Name, isPadding)
 	switch name {
+	case "receipt", "transaction": // they have no meaning in a MESSAGE frame
+		return true
+	case "original-destination":
+		return original.IsZero()
+	case "browser":
+		text, _ := xstream.Scalar(p.Value)
+		return !strings.EqualFold(strings.TrimFunc(text, isPadding), "end")
 	case "type":
 		return m.Type == ""
 	case "correlation-id":

@@ -62,7 +62,7 @@ func isStandardHeader(name string) bool {
 		"JMSDeliveryMode", "JMSPriority", "JMSExpiration", "JMSCorrelationID", "JMSReplyTo", "JMSType", "JMSTimestamp", "JMSRedelivered",
 		// A client cannot forge these.
 		"message-id", "redelivered", "subscription", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "ack",
-		"original-destination", "browser", frame.HeaderProducer, frame.HeaderSequence:
+		frame.HeaderProducer, frame.HeaderSequence:
 		return true
 	}
 	return false

@@ -119,10 +119,31 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	if err := readOptions(&subscribeOptions{f: f, query: options}, &spec); err != nil {
 		return nil, spec, err
 	}
+	spec.DurableName = cmp.Or(spec.DurableName, s.durableByAlias(f, d))
 	s.keepMovedDefinition(f, &spec)
 	sub.durable = spec.DurableName
 	return sub, spec, s.checkSubscription(sub, &spec)
 }
+
+// durableByAlias returns the durable subscription that a SUBSCRIBE frame names with a header that ActiveMQ ignores, or "".
+// Such a header is never an error. Old PHP clients add the misspelt one to every frame, with their client id as its value,
+// so it only resumes an existing subscription to the same topic.
+func (s *session) durableByAlias(f *frame.Frame, d message.Destination) string {
+	if d.Kind != message.Topic || s.clientID == "" {
+		return ""
+	}
+	if name := f.Value("activemq.subcriptionName"); name != "" {
+		for _, own := range s.bc.OwnDurables() {
+			if own.Name == name && own.Topic == d.Name {
+				return name
+			}
+		}
+	}
+	return f.Value(durableAlias)
+}
+
+// durableAlias is the header with which clients of Artemis and RabbitMQ name a durable subscription.
+const durableAlias = "durable-subscription-name"
 
 // keepMovedDefinition resumes a durable subscription as ActiveMQ has stored it for this frame, because a replacement
 // would remove its backlog. ActiveMQ ignores the options of a destination, and takes activemq.selector literally.
@@ -144,7 +165,7 @@ func (s *session) keepMovedDefinition(f *frame.Frame, spec *broker.Spec) {
 func readOptions(o *subscribeOptions, spec *broker.Spec) (err error) {
 	spec.Browser, err = parseBool(frame.Header{Name: "browser", Value: o.text("browser")}) // a browser that is taken for a consumer empties the queue
 	spec.Prefetch = o.number("prefetchSize", 1, 1<<20)                                     // at least 1, because STOMP cannot pull messages
-	spec.DurableName = o.text("subscriptionName", "subcriptionName", "durable-subscription-name")
+	spec.DurableName = o.text("subscriptionName")
 	spec.NoLocal = o.flag("noLocal")
 	spec.Exclusive = o.flag("exclusive")
 	spec.Priority = o.number("priority", -128, 127)
@@ -205,29 +226,14 @@ type subscribeOptions struct {
 	query url.Values
 }
 
-func (o *subscribeOptions) get(name string) (string, bool) {
+func (o *subscribeOptions) text(name string) string {
 	if v, ok := o.f.Get("activemq." + name); ok {
-		return v, true
+		return v
 	}
-	if name == "browser" || strings.Contains(name, "-") {
-		if v, ok := o.f.Get(name); ok {
-			return v, true
-		}
+	if v, ok := o.f.Get(name); ok && name == "browser" {
+		return v
 	}
-	if o.query.Has("consumer." + name) {
-		return o.query.Get("consumer." + name), true
-	}
-	return "", false
-}
-
-// text returns the value of the first of the named options that is present.
-func (o *subscribeOptions) text(names ...string) string {
-	for _, name := range names {
-		if v, ok := o.get(name); ok {
-			return v
-		}
-	}
-	return ""
+	return o.query.Get("consumer." + name)
 }
 
 func (o *subscribeOptions) flag(name string) bool {
@@ -237,8 +243,7 @@ func (o *subscribeOptions) flag(name string) bool {
 // number returns an integer option, clamped to the range from lo to hi. It returns 0 if the option
 // is missing or not a number, which ActiveMQ also ignores.
 func (o *subscribeOptions) number(name string, lo, hi int) int {
-	v, _ := o.get(name)
-	n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
+	n, err := strconv.ParseInt(strings.TrimSpace(o.text(name)), 10, 64)
 	if err != nil {
 		return 0
 	}

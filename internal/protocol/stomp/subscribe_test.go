@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker/master"
@@ -38,4 +39,44 @@ func TestDurableKeepsTheDefinitionOfActiveMQ(t *testing.T) {
 			}
 		})
 	}
+}
+
+// ActiveMQ ignores these headers, or does not apply them to such a destination.
+func TestHeadersWithoutEffectAreAccepted(t *testing.T) {
+	for _, c := range []struct{ login, header, destinations string }{
+		{"client-id:c", "activemq.subcriptionName:c", "/queue/q /topic/a /topic/b"},
+		{"", "activemq.subcriptionName:c", "/queue/q /topic/a"},
+		{"client-id:c", "durable-subscription-name:d", "/queue/q /temp-topic/a"},
+		{"", "durable-subscription-name:d", "/topic/a"},
+		{"", "activemq.retroactive:true\nactivemq.maximumPendingMessageLimit:1\nactivemq.dispatchAsync:false", "/queue/q"},
+		{"", "activemq.exclusive:true\nactivemq.priority:5", "/topic/a"},
+	} {
+		solo.Run(t, c.login+" "+c.header, func(t *testing.T) {
+			h := newTestServer(t, master.Limits{}, nil)
+			p := h.login(strings.Fields(c.login)...)
+			for to := range strings.FieldsSeq(c.destinations) {
+				p.send("SUBSCRIBE\nid:" + to + "\ndestination:" + to + "\n" + c.header + "\nreceipt:r\n\n^@")
+				p.want("RECEIPT")
+				p.send("SEND\ndestination:" + to + "\n\ntext^@")
+				p.want("MESSAGE")
+			}
+			for to := range strings.FieldsSeq(c.destinations) {
+				p.send("UNSUBSCRIBE\nid:" + to + "\n" + c.header + "\nreceipt:r\n\n^@")
+				p.want("RECEIPT")
+			}
+		})
+	}
+}
+
+func TestSenderKeepsItsOriginalDestination(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p := newTestServer(t, master.Limits{}, nil).login()
+		p.send("SUBSCRIBE\nid:1\ndestination:/queue/parked\n\n^@")
+		for to, want := range map[string]string{"/queue/parked": "/queue/orders", "/queue/parked,/queue/b": "/queue/parked,/queue/b"} {
+			p.send("SEND\ndestination:" + to + "\noriginal-destination:/queue/orders\nbrowser:Firefox\n\n^@")
+			if f := p.want("MESSAGE"); f.Value("original-destination") != want || f.Value("browser") != "Firefox" {
+				t.Errorf("got %s, want the original destination %s", print(f), want)
+			}
+		}
+	})
 }

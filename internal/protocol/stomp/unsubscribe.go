@@ -13,8 +13,7 @@ import (
 // activemq.subscriptionName it deletes a durable subscription. With quorate-delete it also deletes
 // the queue of a failover drill.
 func (s *session) unsubscribe(f *frame.Frame) error {
-	o := &subscribeOptions{f: f}
-	if name := o.text("subscriptionName", "subcriptionName", "durable-subscription-name"); name != "" && s.clientID != "" {
+	if name := s.durableToDelete(f); name != "" {
 		return s.removeDurable(f, name)
 	}
 	subs, err := s.findSubscriptions(f)
@@ -36,6 +35,23 @@ func (s *session) unsubscribe(f *frame.Frame) error {
 		s.bc.DeleteUnused(subs[last].destination.Name, s.doneFunc(r))
 	}
 	return nil
+}
+
+// durableToDelete returns the durable subscription that an UNSUBSCRIBE frame deletes, or "". durableAlias counts only
+// if that subscription exists, because SUBSCRIBE may have ignored the header.
+func (s *session) durableToDelete(f *frame.Frame) string {
+	if s.clientID == "" {
+		return ""
+	}
+	name, alias := f.Value("activemq.subscriptionName"), f.Value(durableAlias)
+	if name == "" && alias != "" {
+		for _, own := range s.bc.OwnDurables() {
+			if own.Name == alias {
+				return alias
+			}
+		}
+	}
+	return name
 }
 
 // findSubscriptions returns the subscriptions that an UNSUBSCRIBE frame names by ID or, in STOMP
