@@ -14,8 +14,8 @@ import (
 // it leaves. The value names the term and the poller's reader.
 const pollerPrefix = "http "
 
-// PollerTimeout is how long a poller may pause between two requests.
-const PollerTimeout = 10 * time.Minute
+// PollerTimeout is how long a poller may pause between two requests. ActiveMQ's HTTP sessions last as long.
+const PollerTimeout = 30 * time.Minute
 
 // A Poller is the record of one poller.
 type Poller struct {

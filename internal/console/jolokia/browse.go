@@ -1,6 +1,7 @@
 package jolokia
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"time"
@@ -18,16 +19,19 @@ const (
 )
 
 // browse returns the first messages of a queue in ActiveMQ's format.
-func (v *view) browse(d message.Destination, selector string) (any, error) {
-	rows, err := v.rows(d, master.Question{Most: maxBrowseRows, Selector: selector})
+func (v *view) browse(d message.Destination, selector string, form rowForm) (any, error) {
+	rows, err := v.rows(d, master.Question{Most: maxBrowseRows, Selector: selector}, form)
 	if err != nil {
 		return nil, err
 	}
 	return rows, nil
 }
 
-func (v *view) rows(d message.Destination, q master.Question) ([]any, error) {
-	return v.pages(q, func(q master.Question) (master.Page, error) {
+// A rowForm converts a browsed message.
+type rowForm func(*master.Seen) object
+
+func (v *view) rows(d message.Destination, q master.Question, form rowForm) ([]any, error) {
+	return v.pages(q, form, func(q master.Question) (master.Page, error) {
 		if d.Kind != message.Queue {
 			return master.Page{}, nil // a topic has no messages to browse
 		}
@@ -37,7 +41,7 @@ func (v *view) rows(d message.Destination, q master.Question) ([]any, error) {
 
 // pages calls browse for successive pages of a query, and collects the messages until a limit is
 // reached.
-func (v *view) pages(q master.Question, browse func(master.Question) (master.Page, error)) ([]any, error) {
+func (v *view) pages(q master.Question, form rowForm, browse func(master.Question) (master.Page, error)) ([]any, error) {
 	if err := v.s.May(model.Monitor, "browse"); err != nil {
 		return nil, err
 	}
@@ -53,7 +57,7 @@ func (v *view) pages(q master.Question, browse func(master.Question) (master.Pag
 			}
 			for _, s := range page.Messages {
 				s.Message = payload.Preview(s.Message, maxBrowseBytes-size)
-				rows = append(rows, row(&s))
+				rows = append(rows, form(&s))
 				if size, memory = size+len(s.Message.Body), memory+s.Message.Size(); s.Message.Format == message.Map {
 					memory += mapTextCopies * len(s.Message.Body)
 				}
@@ -174,15 +178,6 @@ func propertiesText(all []message.Property) string {
 	return "{" + strings.Join(list, ", ") + "}"
 }
 
-// signed converts bytes to Java's signed bytes, from -128 to 127.
-func signed(raw []byte) []any {
-	list := make([]any, len(raw))
-	for i, b := range raw {
-		list[i] = int(int8(b))
-	}
-	return list
-}
-
 // previewBytes is the number of bytes in the BodyPreview of a bytes message.
 const previewBytes = 255
 
@@ -192,7 +187,7 @@ func body(m *message.Message) object {
 	case "text":
 		return object{{"Text", b.Text}}
 	case "bytes":
-		return object{{"BodyLength", len(b.Raw)}, {"BodyPreview", signed(b.Raw[:min(len(b.Raw), previewBytes)])}}
+		return object{{"BodyLength", len(b.Raw)}, {"BodyPreview", bytes.Clone(b.Raw[:min(len(b.Raw), previewBytes)])}}
 	case "map":
 		return object{{"ContentMap", propertiesText(b.Map)}}
 	}

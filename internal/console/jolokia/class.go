@@ -135,6 +135,7 @@ func (a *responder) readAll(n *name, r *request) (any, error) {
 	var of *class // the class whose attributes are in list
 	var list []*attribute
 	var values object
+	encoder := responder{sorted: a.sorted} // without a client, because text must not overtake the response's beginning
 	whole := a.maxDepth == 0 && a.maxSize == 0 && len(r.path) == 0
 	for b := range a.matching(n) {
 		if of != b.class {
@@ -148,7 +149,7 @@ func (a *responder) readAll(n *name, r *request) (any, error) {
 			}
 			values = a.readLenient(values[:0], &b, list)
 			text = append(appendString(append(text, ','), a.formatName(&b.name)), ':')
-			text = a.appendObject(text, values, 0)
+			text = encoder.appendObject(text, values, 0)
 		default:
 			all = append(all, field{a.formatName(&b.name), a.readLenient(nil, &b, list)})
 		}

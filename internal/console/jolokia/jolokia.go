@@ -10,6 +10,7 @@
 package jolokia
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,16 +34,17 @@ const (
 )
 
 // Handler returns a Jolokia handler without an access policy.
-func Handler() http.Handler { return Restricted(nil, false) }
+func Handler() http.Handler { return Restricted(func() *webaccess.Jolokia { return nil }, false) }
 
-// Restricted returns a Jolokia handler that enforces a policy. Set secure if clients connect with
+// Restricted returns a Jolokia handler that enforces the current policy. Set secure if clients connect with
 // TLS.
-func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
+func Restricted(current func() *webaccess.Jolokia, secure bool) http.Handler {
+	listed := new(registrations)
 	return http.HandlerFunc(func(client http.ResponseWriter, r *http.Request) {
 		w := budget.NewExchange(client, r)
 		defer w.Release()
-		a := newResponder(r)
-		a.exchange = w
+		a, policy := newResponder(r), current()
+		a.exchange, a.listed = w, listed
 		a.client, a.policy, a.refusal = w, policy, checkTransport(policy, r, secure)
 		kind := "text/plain"
 		if a.options.text("mimeType") == "application/json" {
@@ -56,7 +58,7 @@ func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 		var body []byte
 		switch {
 		case err != nil:
-			body = a.appendJSON(nil, a.failure(object{}, err, http.StatusBadRequest), 0)
+			body = a.appendJSON(nil, a.failure(err, http.StatusBadRequest), 0)
 		case bulk:
 			body = append(body, '[')
 			for i := 0; i < len(list) && !errors.Is(context.Cause(r.Context()), context.Canceled); i++ {
@@ -116,6 +118,8 @@ type responder struct {
 	policy  *webaccess.Jolokia // nil allows everything
 	refusal error              // set if the policy refuses the whole HTTP request
 
+	listed *registrations // shared by all requests
+
 	client  io.Writer
 	flushed bool // part of the response has already been sent
 }
@@ -123,7 +127,7 @@ type responder struct {
 // flushIfLarge sends b to the client once it reaches 1 MiB, so that a long response needs little
 // memory. It returns the buffer to continue with.
 func (a *responder) flushIfLarge(b []byte) []byte {
-	if len(b) < 1<<20 {
+	if len(b) < 1<<20 || a.client == nil {
 		return b
 	}
 	a.flushed = true
@@ -135,19 +139,25 @@ func newResponder(r *http.Request) *responder {
 	return &responder{view: newView(r.Context()), options: parseQuery(r.URL.Query()), sorted: true}
 }
 
-// applyOptions sets the processing options for a request. The request's own options override those
-// in the URL.
-func (a *responder) applyOptions(r *request) {
-	get := func(name string) string {
-		if v := r.Config.text(name); v != "" {
-			return v
-		}
-		return a.options.text(name)
+// option returns a processing option. The request's own options override those in the URL.
+func (a *responder) option(r *request, name string) string {
+	return cmp.Or(r.Config.text(name), a.options.text(name))
+}
+
+// number returns a numeric processing option, or 0 if it is missing or invalid.
+func (a *responder) number(r *request, name string) int64 {
+	n, err := strconv.ParseFloat(a.option(r, name), 64)
+	if isValid := err == nil && n >= 0 && n <= 1<<53; !isValid {
+		return 0
 	}
-	a.sorted = get("canonicalNaming") != "false"
-	a.listCache = get("listCache") == "true"
-	both := options{"depth": get("maxDepth"), "size": get("maxCollectionSize")}
-	a.maxDepth, a.maxSize = both.number("depth"), both.number("size")
+	return int64(n)
+}
+
+// applyOptions sets the processing options for a request.
+func (a *responder) applyOptions(r *request) {
+	a.sorted = a.option(r, "canonicalNaming") != "false"
+	a.listCache = a.option(r, "listCache") == "true"
+	a.maxDepth, a.maxSize = int(min(a.number(r, "maxDepth"), 1<<30)), int(min(a.number(r, "maxCollectionSize"), 1<<30))
 }
 
 // formatName formats an MBean name in the key order that the client requested.
@@ -161,24 +171,34 @@ func (a *responder) formatName(n *name) string {
 // respond runs one request and appends its response to b.
 func (a *responder) respond(b []byte, r *request) []byte {
 	a.applyOptions(r)
-	echo := r.echo()
+	var echo object
+	if a.option(r, "includeRequest") != "false" {
+		echo = object{{"request", r.echo()}}
+	}
+	began := a.s.Now().Unix() // the client's next ifModifiedSince, which must not be later than the state that it gets
 	value, err := a.audited(r)
 	if err == nil && r.Type != "list" {
 		value, _ = a.walk(value, slices.DeleteFunc(slices.Clone(r.path), func(p string) bool { return p == "" }))
 	}
 	depth := a.maxDepth
 	a.maxDepth = 0 // the depth limit does not apply to the response envelope
-	if err != nil {
-		return a.appendJSON(b, a.failure(echo, err, 0), 0)
+	switch {
+	case errors.Is(err, errNotModified):
+		return a.appendJSON(b, append(echo, field{"timestamp", began}, field{"status", http.StatusNotModified}), 0)
+	case err != nil:
+		return a.appendJSON(b, append(echo, a.failure(err, 0)...), 0)
 	}
-	b = append(b, `{"request":`...)
-	b = append(a.appendJSON(b, echo, 0), `,"value":`...)
+	b = append(b, '{')
+	if echo != nil {
+		b = append(a.appendJSON(append(b, `"request":`...), echo[0].value, 0), ',')
+	}
+	b = append(b, `"value":`...)
 	if a.maxDepth = depth; r.Type == "list" { // list has already applied the depth limit
 		a.maxDepth = 0
 	}
 	b = a.appendJSON(b, value, 0)
 	b = append(b, `,"timestamp":`...)
-	b = strconv.AppendInt(b, a.s.Now().Unix(), 10)
+	b = strconv.AppendInt(b, began, 10)
 	return append(b, `,"status":200}`...)
 }
 
@@ -242,7 +262,7 @@ func missingBean(n string) error {
 }
 
 // failure builds the response to a failed request.
-func (a *responder) failure(echo object, err error, status int) object {
+func (a *responder) failure(err error, status int) object {
 	p, ok := errors.AsType[*javaError](err)
 	if !ok {
 		p = &javaError{"java.lang.Exception", err.Error(), status}
@@ -260,9 +280,6 @@ func (a *responder) failure(echo object, err error, status int) object {
 	if a.listCache && p.kind == "java.lang.Exception" { // the JMX connector drops the text of a checked exception
 		o = append(o, field{"error_type_jmx", "javax.management.JMRuntimeException"})
 	}
-	if len(echo) > 0 {
-		o = append(object{{"request", echo}}, o...)
-	}
 	return o
 }
 
@@ -270,7 +287,7 @@ func (a *responder) failure(echo object, err error, status int) object {
 // attributes.
 func (a *responder) unreadable(err error) any {
 	if a.listCache {
-		return append(a.failure(nil, err, 0), field{".error", true})
+		return append(a.failure(err, 0), field{".error", true})
 	}
 	return "ERROR: " + err.Error()
 }

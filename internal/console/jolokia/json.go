@@ -32,7 +32,7 @@ func (o object) get(name string) (any, bool) {
 }
 
 // appendJSON encodes a value that an attribute or operation returned: an object, []any, []string,
-// []name, name or scalar.
+// []name, []byte, name or scalar.
 func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 	if a.maxDepth > 0 && depth > a.maxDepth {
 		if _, simple := v.(string); !simple {
@@ -63,6 +63,8 @@ func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 		return append(b, v...)
 	case streamedJSON:
 		return v(b)
+	case []byte:
+		return a.appendBytes(b, v)
 	case name:
 		return a.appendJSON(b, object{{"objectName", a.formatName(&v)}}, depth)
 	case []name:
@@ -81,7 +83,7 @@ func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 func (a *responder) appendText(b []byte, text string) []byte {
 	const part = 1 << 10
 	b = append(b, '"')
-	for len(text) > part+utf8.UTFMax && a.client != nil {
+	for len(text) > part+utf8.UTFMax {
 		n := part
 		for n < part+utf8.UTFMax && !utf8.RuneStart(text[n]) {
 			n++
@@ -89,6 +91,11 @@ func (a *responder) appendText(b []byte, text string) []byte {
 		b, text = a.flushIfLarge(appendEscaped(b, text[:n])), text[n:]
 	}
 	return append(appendEscaped(b, text), '"')
+}
+
+// appendBytes encodes Java's signed bytes, from -128 to 127. They may be a whole body, which it sends in parts.
+func (a *responder) appendBytes(b, raw []byte) []byte {
+	return appendList(b, raw, a.maxSize, func(b []byte, c byte) []byte { return strconv.AppendInt(a.flushIfLarge(b), int64(int8(c)), 10) })
 }
 
 func (a *responder) appendObject(b []byte, o object, depth int) []byte {

@@ -26,6 +26,9 @@ func (a *responder) list(r *request) (any, error) {
 		return nil, err
 	}
 	path := r.path
+	if err := a.checkModified(r, len(path) < 2 && a.maxDepth != 1); err != nil {
+		return nil, err
+	}
 	if pattern, cached := a.listPattern(path); cached {
 		return a.listCached(&pattern), nil
 	}

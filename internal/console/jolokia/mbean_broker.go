@@ -128,6 +128,10 @@ var brokerClass = class{java: "org.apache.activemq.broker.jmx.BrokerView", attri
 	totalAttr("TotalMessageCount", kindLong, "Pending messages, including those in flight.", func(t *model.Totals) any { return t.Messages }),
 	totalAttr("TotalQueuesCount", kindInt, "Number of queues.", func(t *model.Totals) any { return t.Queues }),
 	totalAttr("TotalTopicsCount", kindInt, "Number of topics.", func(t *model.Totals) any { return t.Topics }),
+	totalAttr("TotalManagedQueuesCount", kindInt, "Number of queues with an MBean, which all queues have.", func(t *model.Totals) any { return t.Queues }),
+	totalAttr("TotalManagedTopicsCount", kindInt, "Number of topics with an MBean, which all topics have.", func(t *model.Totals) any { return t.Topics }),
+	totalAttr("TotalTemporaryQueuesCount", kindInt, "Number of temporary queues.", func(t *model.Totals) any { return t.TempQueues }),
+	totalAttr("TotalTemporaryTopicsCount", kindInt, "Number of temporary topics.", func(t *model.Totals) any { return t.TempTopics }),
 	totalAttr("AverageMessageSize", kindLong, "Average size of a message.", func(t *model.Totals) any { return int64(t.Sizes.Mean()) }),
 	totalAttr("MaxMessageSize", kindLong, "Maximum message size.", func(t *model.Totals) any { return t.Sizes.Most }),
 	totalAttr("MinMessageSize", kindLong, "Minimum message size.", func(t *model.Totals) any { return t.Sizes.Least }),
@@ -187,7 +191,7 @@ var brokerClass = class{java: "org.apache.activemq.broker.jmx.BrokerView", attri
 	{"queryQueues", []argument{{"filter", kindText}, {"page", kindInt}, {"pageSize", kindInt}}, kindText, "Queries queues.", queryOp(message.Queue)},
 	{"queryTopics", []argument{{"filter", kindText}, {"page", kindInt}, {"pageSize", kindInt}}, kindText, "Queries topics.", queryOp(message.Topic)},
 	{"browseQueue", []argument{{"queueName", kindText}}, kindRows, "Browses a queue.", func(v *view, _ any, args []any) (any, error) {
-		return v.browse(message.Destination{Kind: message.Queue, Name: stringArg(args[0])}, "")
+		return v.browse(message.Destination{Kind: message.Queue, Name: stringArg(args[0])}, "", row)
 	}},
 	{"getTransportConnectorByType", []argument{{"type", kindText}}, kindText, "Returns the URL of the connector of a type.", func(v *view, _ any, args []any) (any, error) {
 		return v.connector(stringArg(args[0])), nil

@@ -330,7 +330,7 @@ func durableOp(name, result, description string, do func(*view, stats) (any, err
 
 // browseDurable returns the first pending messages of a durable subscription.
 func (v *view) browseDurable(d stats) ([]any, error) {
-	return v.pages(master.Question{Most: maxBrowseRows}, func(q master.Question) (master.Page, error) {
+	return v.pages(master.Question{Most: maxBrowseRows}, row, func(q master.Question) (master.Page, error) {
 		return v.b.BrowseDurable(v.ctx, d.Durable.Client, d.Durable.Name, q)
 	})
 }

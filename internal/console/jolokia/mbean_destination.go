@@ -1,11 +1,13 @@
 package jolokia
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -81,6 +83,15 @@ var destinationAttributes = []attribute{
 	attrOf("MaxProducersToAudit", kindInt, "Maximum number of producers tracked for duplicate detection.", func(stats) any { return 100_000 }),
 	attrOf("EnableAudit", kindBool, "Whether duplicate detection is enabled. Always true.", func(stats) any { return true }),
 	attrOf("MaxPageSize", kindInt, "Maximum number of messages paged into memory.", func(d stats) any { return d.Policy.WindowMessages }),
+	attrOf("MaxBrowsePageSize", kindInt, "Maximum number of messages that browse returns.", func(stats) any { return maxBrowseRows }),
+	attrOf("DuplicateFromStoreCount", kindLong, "Always 0: the store returns no duplicates.", func(stats) any { return 0 }),
+	attrOf("SendDuplicateFromStoreToDLQ", kindBool, "Always false: the store returns no duplicates.", func(stats) any { return false }),
+	attrOf("MaxUncommittedExceededCount", kindLong, "Not measured.", func(stats) any { return 0 }),
+	attrOf("MessagesCachedCount", kindLong, "Not measured.", func(stats) any { return 0 }),
+	attrOf("AdvancedMessageStatisticsEnabled", kindBool, "Always false.", func(stats) any { return false }),
+	attrOf("AdvancedNetworkStatisticsEnabled", kindBool, "Always false.", func(stats) any { return false }),
+	attrOf("NetworkEnqueues", kindLong, "Always 0, as in ActiveMQ without advanced network statistics.", func(stats) any { return 0 }),
+	attrOf("NetworkDequeues", kindLong, "Always 0, as in ActiveMQ without advanced network statistics.", func(stats) any { return 0 }),
 	attrOf("UseCache", kindBool, "Whether messages are cached in memory. Always true.", func(stats) any { return true }),
 	attrOf("Options", kindText, "Options of the destination.", func(stats) any { return "" }),
 	attrOf("DLQ", kindBool, "Whether the destination is a dead letter queue.", func(d stats) any { return d.DeadLetters }),
@@ -138,16 +149,20 @@ func queueOp(name, result, description string, do func(v *view, d message.Destin
 
 var destinationOperations = []operation{
 	destinationOp("resetStatistics", kindVoid, "Resets statistics.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.ResetStatistics(d) }),
-	destinationOp("browse", kindRows, "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
-	destinationOp("browse", kindRows, "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
+	destinationOp("browse", kindRows, "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "", row) }),
+	destinationOp("browse", kindRows, "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.browse(d, stringArg(args[0]), row)
+	}, argument{"selector", kindText}),
 	destinationOp("browseAsTable", kindTable, "Returns the pending messages, by id.", func(v *view, d message.Destination, _ []any) (any, error) {
-		return byID(v.rows(d, master.Question{Most: maxBrowseRows}))
+		return byID(v.rows(d, master.Question{Most: maxBrowseRows}, row))
 	}),
 	destinationOp("browseAsTable", kindTable, "Returns the messages that match a selector, by id.", func(v *view, d message.Destination, args []any) (any, error) {
-		return byID(v.rows(d, master.Question{Most: maxBrowseRows, Selector: stringArg(args[0])}))
+		return byID(v.rows(d, master.Question{Most: maxBrowseRows, Selector: stringArg(args[0])}, row))
 	}, argument{"selector", kindText}),
-	destinationOp("browseMessages", "java.util.List", "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
-	destinationOp("browseMessages", "java.util.List", "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
+	destinationOp("browseMessages", "java.util.List", "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "", messageBean) }),
+	destinationOp("browseMessages", "java.util.List", "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.browse(d, stringArg(args[0]), messageBean)
+	}, argument{"selector", kindText}),
 	destinationOp("sendTextMessage", kindText, "Sends a text message.", func(v *view, d message.Destination, args []any) (any, error) {
 		return v.send(d, nil, stringArg(args[0]))
 	}, argument{"body", kindText}),
@@ -161,20 +176,34 @@ var destinationOperations = []operation{
 		return v.send(d, args[0], stringArg(args[1]))
 	}, argument{"headers", kindMap}, argument{"body", kindText}, argument{"user", kindText}, argument{"password", kindText}),
 	destinationOp("sendTextMessageWithProperties", kindText, "Sends a text message given as body=TEXT,NAME=VALUE.", func(v *view, d message.Destination, args []any) (any, error) {
-		var headers object
-		body := ""
-		for part := range strings.SplitSeq(stringArg(args[0]), ",") {
-			switch name, value, ok := strings.Cut(part, "="); {
-			case !ok, name == "username", name == "password":
-			case name == "body":
-				body = value
-			default:
-				headers = append(headers, field{name, value})
-			}
-		}
-		return v.send(d, headers, body)
+		return v.sendWithProperties(d, stringArg(args[0]), ",")
 	}, argument{"properties", kindText}),
+	destinationOp("sendTextMessageWithProperties", kindText, "Sends a text message whose properties have another delimiter than the comma.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.sendWithProperties(d, stringArg(args[0]), cmp.Or(stringArg(args[1]), ","))
+	}, argument{"properties", kindText}, argument{"delimiter", kindText}),
 }
+
+// sendWithProperties sends a message that is given as pairs NAME=VALUE. As in ActiveMQ, delimiter is a regular expression.
+func (v *view) sendWithProperties(d message.Destination, pairs, delimiter string) (any, error) {
+	between, err := regexp.Compile(delimiter)
+	if err != nil || len(delimiter) > maxDelimiter || between.MatchString("") {
+		return nil, fmt.Errorf("%w: the delimiter must be a regular expression of at most %d bytes that matches no empty text: write | as \\|", model.ErrBad, maxDelimiter)
+	}
+	var headers object
+	body := ""
+	for _, part := range between.Split(pairs, -1) {
+		switch name, value, ok := strings.Cut(part, "="); {
+		case !ok, name == "username", name == "password":
+		case name == "body":
+			body = value
+		default:
+			headers = append(headers, field{name, value})
+		}
+	}
+	return v.send(d, headers, body)
+}
+
+const maxDelimiter = 100
 
 var (
 	messageArg = argument{"messageId", kindText}
@@ -251,7 +280,7 @@ func retryMessages(v *view, queue string, sel master.Selection, _ string) (maste
 
 var queueOperations = []operation{
 	destinationOp("getMessage", kindRow, "Returns the message with an id.", func(v *view, d message.Destination, args []any) (any, error) {
-		rows, err := v.rows(d, master.Question{Most: 1, Patient: true, ID: stringArg(args[0])})
+		rows, err := v.rows(d, master.Question{Most: 1, Patient: true, ID: stringArg(args[0])}, row)
 		if err != nil || len(rows) == 0 {
 			return nil, err
 		}
@@ -269,6 +298,12 @@ var queueOperations = []operation{
 	bulkOp("retryMessage", "Moves a dead-lettered message back to its original destination.", true, retryMessages, messageArg),
 	bulkOp("retryMessages", "Moves all dead-lettered messages back to their original destinations.", false, retryMessages),
 	queueOp("purge", kindVoid, "Removes all messages.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.Purge(v.ctx, d.Name) }),
+	queueOp("purge", kindVoid, "Removes the first messages.", func(v *view, d message.Destination, args []any) (_ any, err error) {
+		if n, _ := args[0].(int64); n > 0 {
+			_, err = v.s.Remove(v.ctx, d.Name, master.Selection{Most: int(n)})
+		}
+		return nil, err
+	}, argument{"numberOfMessages", kindLong}),
 	queueOp("pause", kindVoid, "Pauses deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, true)
 	}),

@@ -280,9 +280,9 @@ var schedulerClass = class{java: "org.apache.activemq.broker.jmx.JobSchedulerVie
 // hex.
 func xid(t *console.Transaction) []string { return strings.SplitN(t.Name+"::", ":", 4) }
 
-func unhex(text string) []any {
+func unhex(text string) []byte {
 	raw, _ := hex.DecodeString(text) // package model produced the text, so it is valid
-	return signed(raw)
+	return raw
 }
 
 var transactionClass = class{java: "org.apache.activemq.broker.jmx.RecoveredXATransactionView", attributes: []attribute{

@@ -2,7 +2,6 @@ package jolokia
 
 import (
 	"encoding/json"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -93,8 +92,8 @@ func FuzzRequests(f *testing.F) {
 // TestTransactionAttributes checks that the parts of an XID have their Java representation.
 func TestTransactionAttributes(t *testing.T) {
 	of := &console.Transaction{Name: "4660:01ff:02"}
-	for name, want := range map[string]any{"FormatId": 4660, "GlobalTransactionId": []any{1, -1}, "BranchQualifier": []any{2}} {
-		if got, err := transactionClass.find(name).value(nil, of); err != nil || !reflect.DeepEqual(got, want) {
+	for name, want := range map[string]string{"FormatId": "4660", "GlobalTransactionId": "[1,-1]", "BranchQualifier": "[2]"} {
+		if got, err := transactionClass.find(name).value(nil, of); err != nil || string(new(responder).appendJSON(nil, got, 0)) != want {
 			t.Errorf("%s: %v, %v, want %v", name, got, err, want)
 		}
 	}

@@ -156,6 +156,9 @@ func differences(path string, want, got any) (all []string) {
 	field := path[strings.LastIndexByte(path, '/')+1:]
 	switch want := want.(type) {
 	case map[string]any:
+		if overloads, ok := got.([]any); ok && want["args"] != nil { // later releases of ActiveMQ have added overloads
+			got = overloads[0]
+		}
 		got, ok := got.(map[string]any)
 		if !ok {
 			return []string{fmt.Sprintf("%s: want an object", path)}

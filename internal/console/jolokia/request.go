@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -44,14 +43,6 @@ func (o options) text(name string) string {
 	}
 }
 
-func (o options) number(name string) int {
-	n, err := strconv.ParseFloat(o.text(name), 64)
-	if err != nil || n < 0 || n > 1<<30 {
-		return 0
-	}
-	return int(n)
-}
-
 // parseQuery returns the options in a URL's query.
 func parseQuery(q url.Values) options {
 	o := options{}
@@ -70,7 +61,7 @@ func parsePath(path string) (request, error) {
 	for len(parts) > 1 && parts[len(parts)-1] == "" {
 		parts = parts[:len(parts)-1]
 	}
-	r := request{Type: parts[0], fromPath: true}
+	r := request{Type: strings.ToLower(parts[0]), fromPath: true}
 	parts = parts[1:]
 	if r.Type == "" {
 		r.Type = "version"

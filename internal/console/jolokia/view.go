@@ -214,6 +214,9 @@ func (a *responder) search(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := a.checkModified(r, false); err != nil {
+		return nil, err
+	}
 	out := []string{}
 	for b := range a.matching(&n) {
 		out = append(out, a.formatName(&b.name))

@@ -56,7 +56,7 @@ func Read(m *message.Message) Body {
 	case message.Map:
 		b.Kind = "map"
 		if all, err := wire.DecodeMap(decodable); err == nil && len(decodable) == len(m.Body) && m.Encoding == message.OpenWire {
-			b.Map = properties(all)
+			b.Map = Properties(all)
 		}
 	case message.Stream:
 		b.Kind = "stream"
@@ -71,7 +71,8 @@ func Read(m *message.Message) Body {
 	return b
 }
 
-func properties(all []wire.Property) []message.Property {
+// Properties converts the entries of a map in a body.
+func Properties(all []wire.Property) []message.Property {
 	out := make([]message.Property, len(all))
 	for i, p := range all {
 		out[i] = message.Property{Name: p.Name, Value: p.Value}

@@ -18,7 +18,7 @@ import (
 // this node answers when the member cannot.
 func responder(m *model.Model, r *http.Request) (member string, optional bool) {
 	c, path := forward.CallerOf(r.Context()), r.URL.Path
-	ofActiveMQ := strings.HasPrefix(path, jolokiaPath) || strings.HasPrefix(path, "/admin/xml/")
+	ofActiveMQ := strings.HasPrefix(path, jolokiaPath) || isFeed(path)
 	switch {
 	case c.Via != "":
 	case strings.HasPrefix(path, "/api/v1/"):

@@ -77,11 +77,12 @@ func (g *gateway) serve(w *budget.Exchange, r *http.Request, s *model.Session) e
 		err = s.May(model.Operator, "send and receive messages")
 	}
 	if err = cmp.Or(err, model.CheckQuery(r)); err == nil {
+		session := sessionOf(w, r)
 		switch r.Method {
 		case http.MethodPost, http.MethodPut:
 			err = g.post(w, r, s)
 		case http.MethodGet, http.MethodDelete:
-			err = g.get(w, r, s)
+			err = g.get(w, r, s, session)
 		default:
 			w.Header().Set("Allow", "GET, POST, PUT, DELETE")
 			http.Error(w, "method not allowed: use GET or DELETE to receive a message, and POST to send one", http.StatusMethodNotAllowed)
@@ -322,7 +323,7 @@ func setHeaders(m *message.Message, r *http.Request) error {
 }
 
 // get receives one message. It acknowledges the message only after writing it to the client.
-func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) error {
+func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session, session httpSession) error {
 	b, elsewhere := s.Serving()
 	from, err := g.destination(r, b)
 	if err != nil {
@@ -347,14 +348,17 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 	if err != nil {
 		return err
 	}
+	subKey, oneShot := subscriptionKey{from, r.Header.Get("selector")}, strings.EqualFold(r.FormValue("oneShot"), "true")
 	key := keyOf(s, strings.Clone(r.FormValue("clientId")))
-	c, release, err := g.readers.acquire(s, key.client, grant)
+	if key.client == "" && session.keeps(subKey, oneShot) {
+		key.session, key.subscription = session.id, subKey
+	}
+	c, release, err := g.readers.acquire(s, key, grant, session.isNew)
 	if err != nil {
 		return err
 	}
 	c.expireAt(expires)
-	served, subKey, answered := false, subscriptionKey{from, r.Header.Get("selector")}, func() {}
-	oneShot := strings.EqualFold(r.FormValue("oneShot"), "true")
+	served, answered := false, func() {}
 	defer func() {
 		if !served || oneShot {
 			c.closeSubscription(subKey)
@@ -362,7 +366,7 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 		release(len(c.subs) > 0)
 		answered()
 	}()
-	if key.client != "" && subKey.hasTopic() {
+	if key.lasts() && subKey.hasTopic() {
 		if err := c.joinTopics(b, key, !oneShot); err != nil {
 			return err
 		}

@@ -24,17 +24,17 @@ const (
 )
 
 // errBusy is returned when a concurrent request uses the same client id.
-var errBusy = errors.New("another request is already receiving with this client id")
+var errBusy = errors.New("another request is already receiving with this client id or session")
 
 // errBacklog refuses another login of a user once. That login may lack the permission for the pending messages, so it
 // cannot inherit them. A permanent refusal would lock out a user whose groups have changed.
-var errBacklog = errors.New("this client id has pending topic messages for a login with other groups: receive them with the earlier login, or repeat this request to discard them")
+var errBacklog = errors.New("this client id or session has pending topic messages for a login with other groups: receive them with the earlier login, or repeat this request to discard them")
 
 // errInterrupted is returned once to a client that may have missed topic messages.
-var errInterrupted = errors.New("the broker has closed the topic subscriptions of this client id, and discarded their pending messages: repeat this request to subscribe again")
+var errInterrupted = errors.New("the broker has closed the topic subscriptions of this client id or session, and discarded their pending messages: repeat this request to subscribe again")
 
-// A reader is a broker connection that receives messages for HTTP requests. A reader with a client
-// id stays open between requests, so that its topic subscriptions keep collecting messages.
+// A reader is a broker connection that receives messages for HTTP requests. A reader with a client id, or for a
+// session, stays open between requests, so that its topic subscriptions keep collecting messages.
 type reader struct {
 	closed chan struct{}
 	cause  error // set before closed is closed
@@ -46,6 +46,9 @@ type reader struct {
 	grant   string // the identity that opened the connection; see grantOf
 	account string // the user, for maxReaders
 	warned  bool   // the last request got errBacklog; guarded by readers.mu
+
+	unclaimed bool      // its session's cookie has not come back yet; guarded by readers.mu
+	used      time.Time // the start of its last request; guarded by readers.mu
 
 	busy chan struct{} // holds a token while a request uses the reader
 	subs map[subscriptionKey]broker.Subscription
@@ -295,15 +298,28 @@ func (r *reader) closeSubscription(subKey subscriptionKey) {
 type readerKey struct {
 	user, client string
 	ofBroker     bool
+
+	// A session has a reader for each subscription, so that it can wait for several topics at once.
+	session      string
+	subscription subscriptionKey
 }
 
-func (k readerKey) String() string { return fmt.Sprintf("%q %q %t", k.user, k.client, k.ofBroker) }
+func (k readerKey) String() string {
+	text := fmt.Sprintf("%q %q %t", k.user, k.client, k.ofBroker)
+	if k.session != "" {
+		text += fmt.Sprintf(" %q %q %q", k.session, k.subscription.to, k.subscription.selector)
+	}
+	return text
+}
+
+// lasts reports whether the reader can outlive its request.
+func (k readerKey) lasts() bool { return k.client != "" || k.session != "" }
 
 func keyOf(s *model.Session, client string) readerKey {
-	return readerKey{s.User.Name, client, s.User.OfBroker}
+	return readerKey{user: s.User.Name, client: client, ofBroker: s.User.OfBroker}
 }
 
-// readers holds the readers that have a client id.
+// readers holds the readers that outlive their requests.
 type readers struct {
 	mu  sync.Mutex
 	all map[readerKey]*reader
@@ -312,10 +328,9 @@ type readers struct {
 }
 
 // acquire returns the reader for a request, and a function to call when the request ends. Pass
-// keep=true if the reader should stay open.
-func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, release func(keep bool), err error) {
-	key := keyOf(s, client)
-	if rs.awaitAnswers(key); client == "" {
+// keep=true if the reader should stay open. newSession says that the request had no cookie.
+func (rs *readers) acquire(s *model.Session, key readerKey, grant string, newSession bool) (r *reader, release func(keep bool), err error) {
+	if rs.awaitAnswers(key); !key.lasts() {
 		r = newReader()
 		return r, func(bool) { r.conn.Close() }, r.connect(s)
 	}
@@ -323,6 +338,7 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 	if err != nil {
 		return nil, nil, err
 	}
+	timeout := rs.noteUse(key, r, newSession)
 	if fresh {
 		if err := r.connect(s); err != nil {
 			rs.drop(key, r)
@@ -333,7 +349,7 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 		if !r.isClosed() && !slices.ContainsFunc(slices.Collect(maps.Keys(r.subs)), subscriptionKey.hasTopic) {
 			r.leaveTopics()
 		}
-		if r.idle.Reset(readerIdleTimeout); !keep || r.isClosed() {
+		if r.idle.Reset(timeout); !keep || r.isClosed() {
 			rs.drop(key, r)
 		}
 		<-r.busy
@@ -400,7 +416,7 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 		rs.dropLocked(key, old)
 	}
 	account := limits.UserKey(key.user)
-	if rs.countOf(account) >= maxReaders {
+	if rs.countOf(account) >= maxReaders && !rs.endOldestSession(account, func(readerKey, *reader) bool { return true }) {
 		return nil, false, errors.New("too many client ids are in use: release one with action=unsubscribe")
 	}
 	r = newReader()

@@ -38,7 +38,7 @@ func TestSlowLogin(t *testing.T) {
 		t.Errorf("a second request while the first logs in: %v", err)
 	}
 	st := station.New(t, master.Config{})
-	r, release, err := rs.acquire(st.Model.With(model.User{Name: "bob"}), "quick", "")
+	r, release, err := rs.acquire(st.Model.With(model.User{Name: "bob"}), readerKey{user: "bob", client: "quick"}, "", false)
 	if err != nil || r.conn == nil {
 		t.Fatal(err)
 	}

@@ -71,6 +71,14 @@ func TestControlCharacterInProperty(t *testing.T) {
 
 const formType = "application/x-www-form-urlencoded"
 
+func TestSemicolonIsPartOfItsValue(t *testing.T) {
+	s := open(t, true)
+	s.do(request{method: "POST", path: textPath + "&a=1;2", user: "user", contentType: formType, body: "body=17;4711;EUR&&b=3;c=4"})
+	if code, got := s.do(request{path: textPath, user: "user", header: map[string]string{"selector": "a = '1;2' AND b = '3;c=4'"}}); got != "17;4711;EUR" {
+		t.Errorf("received %d %q", code, got)
+	}
+}
+
 // ActiveMQ 5.18.3 sends an empty text with the fields as properties.
 func TestFormWithoutBody(t *testing.T) {
 	s := open(t, true)

@@ -41,7 +41,7 @@ func (s *Server) registerLogout(public, protected *http.ServeMux) {
 // fromOwnPage refuses cross-site requests, and clients whose address is not allowed.
 func (s *Server) fromOwnPage(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := errors.Join(s.restrict(r, nil).refusal, checkOrigin(r)); err != nil {
+		if err := errors.Join(s.restrict(r, nil).refusal, s.checkOrigin(r)); err != nil {
 			closeWith(w, err, http.StatusForbidden)
 			return
 		}

@@ -1,7 +1,9 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
+	"mime"
 	"net"
 	"net/http"
 	"net/url"
@@ -12,30 +14,47 @@ import (
 
 // checkOrigin returns an error if a request may be a cross-site request forgery.
 //
-// A browser attaches the user's credentials to any request that a page makes. It also reports the
-// page's origin in Sec-Fetch-Site, in Origin (which may be absent for GET) and in Referer. A page
-// cannot change these headers or User-Agent without a CORS preflight, which this server never
-// approves. Other programs do not run foreign pages, so they may omit the headers.
-func checkOrigin(r *http.Request) error {
-	browser := strings.HasPrefix(r.UserAgent(), "Mozilla/") || r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Sec-Fetch-Mode") != ""
-	if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "same-origin" {
+// A browser attaches the user's credentials to any request that a page makes. It reports the page's origin in
+// Sec-Fetch-Site (only over HTTPS or to localhost), in Origin (which may be absent for GET) and in Referer (which the
+// page can suppress). A page cannot change these headers or User-Agent, add a header, or declare a body as JSON
+// without a CORS preflight, which this server never approves. Other programs run no foreign pages, so their Origin
+// does not matter. ActiveMQ demands that header, and scripts send any fixed value.
+func (s *Server) checkOrigin(r *http.Request) error {
+	site, from := r.Header.Get("Sec-Fetch-Site"), cmp.Or(r.Header.Get("Origin"), r.Referer())
+	forJolokia := strings.HasPrefix(r.URL.Path, jolokiaPath)
+	switch {
+	case site == "same-origin", forJolokia && s.jolokiaRules().NamesOrigin(r.Header.Get("Origin")):
+		return nil
+	case site != "":
 		return fmt.Errorf("%w (Sec-Fetch-Site: %s)", model.ErrForeign, site)
-	}
-	from := r.Header.Get("Origin")
-	if from == "" {
-		from = r.Referer()
-	}
-	switch u, err := url.Parse(from); {
-	case from == "" && !browser, r.Header.Get("Sec-Fetch-Site") == "same-origin":
+	case !isBrowser(r.UserAgent()), isOwnURL(r, from), forJolokia && isRelayedJSON(r):
 		return nil
 	case from == "":
 		return fmt.Errorf("%w: the User-Agent is a browser, but the request has no Origin or Referer header. To make changes, send the header Origin: http://%s", model.ErrForeign, r.Host)
-	case err == nil && u.Host != "" && (strings.EqualFold(u.Host, r.Host) || strings.EqualFold(u.Host, r.Header.Get("X-Forwarded-Host"))):
-		return nil
-	case err == nil && !browser && u.Host == "localhost": // ActiveMQ's documentation recommends this origin for scripts
-		return nil
 	}
-	return fmt.Errorf("%w: Origin or Referer is %q, which does not match the host %s", model.ErrForeign, from, r.Host)
+	return fmt.Errorf("%w: the User-Agent is a browser, and Origin or Referer is %.200q, which does not match the host %s", model.ErrForeign, from, r.Host)
+}
+
+// isBrowser reports whether a User-Agent may be that of a browser. PowerShell begins its own like a browser's.
+func isBrowser(agent string) bool {
+	return strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell/")
+}
+
+// isOwnURL reports whether a URL has the host and the port at which the client has reached this server.
+func isOwnURL(r *http.Request, text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	return strings.EqualFold(u.Host, r.Host) || strings.EqualFold(u.Host, r.Header.Get("X-Forwarded-Host"))
+}
+
+// isRelayedJSON reports whether a proxy has passed on a body that is declared as JSON. Only a page of the proxy's own
+// origin can send such a body without a preflight. Hawtio works in this way, and passes on the browser's other headers.
+func isRelayedJSON(r *http.Request) bool {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // empty if it is malformed
+	isJSON := kind == "application/json" || kind == "text/json"
+	return isJSON && r.Method == http.MethodPost && r.Header.Get("X-Forwarded-For") != ""
 }
 
 // isLoopback reports whether a host, with or without a port, is this machine.

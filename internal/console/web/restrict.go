@@ -112,7 +112,7 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 		if c := forward.CallerOf(r.Context()); c.Jolokia != "" && c.Jolokia != re.jolokia {
 			re.policyError = fmt.Errorf("%w: %s and the master have different rules in jolokia-access.xml: give all nodes the same file, or use the master's port", model.ErrForbidden, c.Via)
 		}
-		if r.Method == http.MethodPost || r.URL.Query().Has("p") || strings.Contains(path, "/exec/") || strings.Contains(path, "/write/") {
+		if mayChangeByJolokia(r) {
 			re.do, re.on = "jolokia request", withoutArguments(path)
 		}
 		asRead := target{own.method, jolokiaPathOf(r)}
@@ -152,6 +152,15 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 		}
 	}
 	return re
+}
+
+// mayChangeByJolokia reports whether a request for Jolokia may contain exec or write.
+func mayChangeByJolokia(r *http.Request) bool {
+	if r.Method == http.MethodPost || r.URL.Query().Has("p") {
+		return true
+	}
+	path := strings.ToLower(r.URL.Path)
+	return strings.Contains(path, "/exec/") || strings.Contains(path, "/write/")
 }
 
 // metricAttributes lists the attributes whose values the metrics have, by the keys of their MBean.
@@ -195,7 +204,9 @@ func jolokiaPathOf(r *http.Request) string {
 	case r.Method == http.MethodPost: // only the body counts
 		return jolokiaPath + "/"
 	}
-	return jolokiaPath + "/" + strings.ReplaceAll(strings.TrimLeft(rest, "/"), "!", "")
+	rest = strings.ReplaceAll(strings.TrimLeft(rest, "/"), "!", "")
+	command, _, _ := strings.Cut(rest, "/")
+	return jolokiaPath + "/" + strings.ToLower(command) + rest[len(command):]
 }
 
 // commandTargets returns a target for each pattern below the paths of some Jolokia commands. A POST names its command
@@ -348,7 +359,7 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*m
 	a.login = k
 	caller = forward.Caller{Name: k.user.Name, Source: r.RemoteAddr, Port: s.cfg.Scheme, Record: k.user.Record, Via: caller.Via,
 		Role: int(k.user.Role), Jolokia: re.jolokia, Connection: s.connectionOf(r)}
-	k.user.Source, k.user.Foreign, k.user.Principal = caller.Origin(), checkOrigin(r), k.principal()
+	k.user.Source, k.user.Foreign, k.user.Principal = caller.Origin(), s.checkOrigin(r), k.principal()
 	session := s.cfg.Model.With(k.user)
 	if err == nil {
 		err = re.admit(r, &k)
@@ -370,6 +381,7 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*m
 // guarded wraps a handler with the restrictions and with authentication.
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B") // part of a value for Jetty, but an error for package url
 		r = r.WithContext((&webaccess.Request{Method: r.Method, Path: r.URL.EscapedPath()}).Into(r.Context()))
 		rules, a := s.accessRules(), new(admission)
 		session, caller := s.enter(w, r, a)

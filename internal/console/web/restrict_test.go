@@ -205,7 +205,7 @@ func TestLoginTurnedOff(t *testing.T) {
 	restrictedBy(t, mapping("/,/api/*", "user,admin", "false", "")+mapping("*.action", "admin", "true", ""), "").expect(
 		by("", "GET /admin/xml/queues.jsp", 200), by("", "GET /api/v1/queues", 200), by("", "GET /metrics", 200), by("", exec("pause"), 200),
 		by("", "POST /api/v1/queues/orders/purge", 401), by("root", "POST /api/v1/queues/orders/resume", 204),
-		exchange{request: exec("purge"), header: "Origin: http://other.example", want: 403})
+		exchange{request: exec("purge"), header: "Sec-Fetch-Site: cross-site", want: 403})
 	restrictedBy(t, mapping("/", "", "false", ""), "").expect(by("", "POST /api/v1/queues/orders/pause", 204), by("", "GET /api/v1/log", 401), by("", "POST /api/v1/cluster/transfer", 401))
 	restrictedBy(t, mapping("/admin/xml/*", "", "false", ""), "").expect(by("", "GET /admin/xml/queues.jsp", 200), by("", "GET /api/v1/queues", 401), by("", "GET /metrics", 401))
 }
@@ -357,7 +357,7 @@ func TestEveryRefusedChangeIsAudited(t *testing.T) {
 	}{
 		"role":         {restrictedBy(t, "", ""), exchange{user: "mon"}},
 		"slave":        {restrictedBy(t, "", ""), exchange{user: "mon", node: 1}},
-		"foreign page": {restrictedBy(t, "", ""), exchange{user: "root", header: "Origin: http://other.example"}},
+		"foreign page": {restrictedBy(t, "", ""), exchange{user: "root", header: "Sec-Fetch-Site: cross-site"}},
 		"constraint":   {restrictedBy(t, mapping("/", "admin", "true", ""), ""), exchange{user: "op"}},
 	} {
 		for _, c.by.request = range changes {

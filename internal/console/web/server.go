@@ -6,6 +6,7 @@
 //	/api/jolokia                     ActiveMQ's MBeans
 //	/api/message/NAME                messages over HTTP
 //	/admin/xml/{queues,topics,subscribers}.jsp
+//	/admin/queueBrowse/NAME          the messages of a queue, as XML, RSS or Atom
 //	/api/v1                          the JSON API
 //	/admin/                          the web console
 //
@@ -175,9 +176,7 @@ func (s *Server) routes() http.Handler {
 	s.health(mux)
 	protected := http.NewServeMux()
 	protected.Handle("GET /metrics", metrics.Handler())
-	agent := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		jolokia.Restricted(s.jolokiaRules(), s.cfg.Scheme == "https").ServeHTTP(w, r)
-	})
+	agent := jolokia.Restricted(s.jolokiaRules, s.cfg.Scheme == "https")
 	protected.Handle(jolokiaPath, agent)
 	protected.Handle(jolokiaPath+"/", agent)
 	gateway := newGateway(s.destinationPatterns, s.guard)

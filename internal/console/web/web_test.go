@@ -170,7 +170,7 @@ func testLoginAndRoleAreRequired(t *testing.T, s *testConsole) {
 		t.Fatalf("the document has %d, %d and %d routes", len(byRole["monitor"]), len(byRole["operator"]), len(byRole["admin"]))
 	}
 	const queue = "org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=orders"
-	byRole["monitor"] = append(byRole["monitor"], request{path: "/metrics"}, request{path: "/api/jolokia/read/" + queue}, request{path: "/admin/xml/queues.jsp"}, request{path: "/admin/xml/topics.jsp"}, request{path: "/admin/xml/subscribers.jsp"},
+	byRole["monitor"] = append(byRole["monitor"], request{path: "/metrics"}, request{path: "/api/jolokia/read/" + queue}, request{path: "/admin/xml/queues.jsp"}, request{path: "/admin/xml/topics.jsp"}, request{path: "/admin/xml/subscribers.jsp"}, request{path: "/admin/queueBrowse/orders"},
 		request{path: "/api/jolokia/list"}, request{path: "/api/jolokia/search/*:*"}, request{path: "/api/jolokia/exec/" + queue + "/browse()"})
 	byRole["operator"] = append(byRole["operator"], request{path: "/api/message/orders?type=queue&readTimeout=0"}, request{method: "POST", path: "/api/message/orders?type=queue", body: "x"})
 	refused := func(code int, body string) bool {
@@ -232,7 +232,12 @@ func testCrossSiteRequestsChangeNothing(t *testing.T, s *testConsole) {
 		{"a form of another site", "POST", map[string]string{"User-Agent": browser, "Origin": "http://evil.example"}, false},
 		{"a page in a sandbox", "POST", map[string]string{"User-Agent": browser, "Origin": "null"}, false},
 		{"another port of this host", "POST", map[string]string{"User-Agent": browser, "Origin": "http://" + own.Hostname() + ":1", "Sec-Fetch-Site": "same-site"}, false},
-		{"a program with a foreign Origin", "POST", map[string]string{"Origin": "http://evil.example"}, false},
+		{"a page on another port of localhost", "GET", map[string]string{"User-Agent": browser, "Referer": "http://localhost:3000/"}, false},
+		{"a page on localhost", "POST", map[string]string{"User-Agent": browser, "Origin": "http://localhost"}, false},
+		{"an image of another site, through a proxy", "GET", map[string]string{"User-Agent": browser, "X-Forwarded-For": "192.0.2.1", "Referer": "http://evil.example/"}, false},
+		{"a script with any Origin", "POST", map[string]string{"Origin": "localhost"}, true},
+		{"Node's fetch", "POST", map[string]string{"User-Agent": "node", "Sec-Fetch-Mode": "cors"}, true},
+		{"PowerShell", "GET", map[string]string{"User-Agent": "Mozilla/5.0 (Windows NT; Windows NT 10.0; en-US) WindowsPowerShell/5.1.19041.1"}, true},
 		{"our own page", "POST", map[string]string{"User-Agent": browser, "Origin": s.url, "Sec-Fetch-Site": "same-origin"}, true},
 		{"our own page in an old browser", "POST", map[string]string{"User-Agent": browser, "Origin": s.url}, true},
 		{"a script", "GET", nil, true},
@@ -375,16 +380,14 @@ func TestUnreadableParametersAreRefused(t *testing.T) {
 	s.Send(t, "orders", "1")
 	const form, orders = "application/x-www-form-urlencoded", "/api/message/orders?type=queue"
 	for _, r := range []request{
-		{method: "POST", path: orders, body: "body=a;b", contentType: form},
 		{method: "POST", path: orders, body: "body=100%", contentType: form},
-		{method: "POST", path: orders + "&body=a;b"},
-		{method: "POST", path: orders + ";colour=red", body: "text", contentType: "text/plain"},
-		{method: "GET", path: orders + "&destination=a;b"},
-		{method: "DELETE", path: "/api/v1/queues/orders/groups?group=a;b"},
+		{method: "POST", path: orders + "&body=100%"},
+		{method: "GET", path: orders + "&destination=a%"},
+		{method: "DELETE", path: "/api/v1/queues/orders/groups?group=a%"},
 		{method: "DELETE", path: "/api/v1/queues/orders/selectors?selector=a+LIKE+'b%'"},
 	} {
 		r.user = "admin"
-		if code, body := s.do(r); code != 400 || !strings.Contains(body, "%3B") {
+		if code, body := s.do(r); code != 400 || !strings.Contains(body, "%25") {
 			t.Errorf("%s %s %s: %d %s", r.method, r.path, r.body, code, body)
 		}
 	}

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"encoding/xml"
 	"net/http"
+	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
@@ -16,6 +18,12 @@ func registerFeeds(mux *http.ServeMux) {
 	mux.HandleFunc("GET /admin/xml/queues.jsp", func(w http.ResponseWriter, r *http.Request) { destinationsFeed(w, r, message.Queue) })
 	mux.HandleFunc("GET /admin/xml/topics.jsp", func(w http.ResponseWriter, r *http.Request) { destinationsFeed(w, r, message.Topic) })
 	mux.HandleFunc("GET /admin/xml/subscribers.jsp", subscribersFeed)
+	mux.HandleFunc("GET "+queueFeedPath+"{name...}", queueFeed)
+}
+
+// isFeed reports whether a path is that of an XML feed.
+func isFeed(path string) bool {
+	return strings.HasPrefix(path, "/admin/xml/") || strings.HasPrefix(path, queueFeedPath)
 }
 
 // An xmlWriter writes a feed and escapes its values. It streams the output, because a feed may list
@@ -100,8 +108,8 @@ func destinationsFeed(w http.ResponseWriter, r *http.Request, kind message.Kind)
 		e.empty("stats", "size", d.Pending, "consumerCount", d.Consumers+d.Durables, "enqueueCount", d.Enqueued, "dequeueCount", d.DequeueCount())
 		if kind == message.Queue {
 			e.open("feed")
-			e.text("atom", "queueBrowse/", d.Destination.Name, "?view=rss&feedType=atom_1.0")
-			e.text("rss", "queueBrowse/", d.Destination.Name, "?view=rss&feedType=rss_2.0")
+			e.text("atom", "queueBrowse/", url.PathEscape(d.Destination.Name), "?view=rss&feedType=atom_1.0")
+			e.text("rss", "queueBrowse/", url.PathEscape(d.Destination.Name), "?view=rss&feedType=rss_2.0")
 			e.close("feed")
 		}
 		e.close(kind.String())

@@ -91,6 +91,12 @@ func (j *Jolokia) AllowsOrigin(origin string, secure bool) bool {
 	return len(j.Origins) == 0 || matchesAny(j.Origins, origin)
 }
 
+// NamesOrigin reports whether <allow-origin> has this very origin. A pattern does not count, because a common one such
+// as *://localhost* also matches the sites of strangers. Neither does null, which any page can send.
+func (j *Jolokia) NamesOrigin(origin string) bool {
+	return j != nil && strings.Contains(origin, "://") && slices.Contains(j.Origins, origin)
+}
+
 // MBeanPolicy is the part of a policy that concerns one MBean.
 type MBeanPolicy struct {
 	policy      *Jolokia
