@@ -1,9 +1,9 @@
 #!/bin/sh
 # Installs the programs of make suite NAME=monitoring, and prints their directory: Prometheus from conda-forge,
-# promtool as a Go module, Jolokia's client for Java from Maven, Datadog's check library from PyPI.
+# promtool as a Go module, Jolokia's client for Java and Hawtio from Maven, Datadog's check library from PyPI.
 set -eu
 cd "$(dirname "$0")/.."
-promtool=v0.317.0 jolokia=2.6.5
+promtool=v0.317.0 jolokia=2.6.5 hawtio=4.2.0 tomcat=11.0.30
 
 bin=$PWD/.cache/monitors/bin
 if [ ! -x "$bin/prometheus" ]; then
@@ -13,6 +13,10 @@ fi
 for jar in client-jmx-adapter client-java core json; do # with which Java asks Jolokia
 	[ -e "$PWD/.cache/monitors/jmx/jolokia-$jar-$jolokia.jar" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
 		-Dartifact="org.jolokia:jolokia-$jar:$jolokia" -DoutputDirectory="$PWD/.cache/monitors/jmx" >&2
+done
+for artifact in "org.apache.tomcat.embed:tomcat-embed-core:$tomcat" "org.apache.tomcat:tomcat-annotations-api:$tomcat" "io.hawt:hawtio-war:$hawtio:war"; do
+	mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy -Dartifact="$artifact" -Dmdep.stripVersion -Dmdep.overWriteReleases \
+		-DoutputDirectory="$PWD/.cache/monitors/hawtio" >&2
 done
 venv=$PWD/.cache/monitors/datadog
 if ! "$venv/bin/python" -c 'import datadog_checks.base' 2>/dev/null; then
