@@ -1,39 +1,3 @@
-// Package client is a Go client for Quorate and ActiveMQ Classic with automatic failover. When the
-// master changes, the client reconnects, restores its subscriptions, and resends unconfirmed
-// messages. Each message has a sequence number, so the broker can discard duplicates.
-//
-// Create a client with [Dial]. The URL selects the brokers and the protocol, either OpenWire
-// (ActiveMQ's native protocol) or STOMP 1.2; see [ParseURL]. Only a failover: URL enables
-// reconnecting. The API is the same for both protocols.
-//
-// # Destinations and messages
-//
-// Destinations have names such as /queue/orders and /topic/prices. A comma-separated list of names
-// addresses several destinations at once. After a reconnect, an OpenWire client creates its temporary destinations
-// again if they have a subscription, or are among the 1,000 that it has used last.
-//
-// Headers are strings. The standard STOMP and ActiveMQ headers (priority, expires, correlation-id,
-// reply-to, type, JMSXGroupID, AMQ_SCHEDULED_DELAY and so on) have their usual meaning. All other
-// headers become message properties, which selectors can test.
-//
-// A message body is text or bytes. JMS maps and streams arrive as JSON, and objects as bytes.
-//
-// # Sending
-//
-// [Client.Send] returns when the broker has confirmed the message. Quorate confirms a persistent
-// message once a majority of the nodes has it on disk. [Client.SendAsync] keeps several messages in
-// flight.
-//
-// # Receiving
-//
-// [Client.Subscribe] creates a [Subscription], and [Subscription.Receive] returns its next
-// [Delivery]. Acknowledge each delivery with [Delivery.Ack], or in a transaction with [Tx.Ack].
-// After a failover, the broker redelivers unacknowledged messages with the redelivered flag set.
-//
-// # Concurrency
-//
-// A Client is safe for concurrent use. It has one connection at a time and runs three goroutines: a
-// reader, a writer, and a goroutine that reconnects.
 package client
 
 import (
@@ -91,9 +55,16 @@ type Options struct {
 	// Window is the maximum number of unconfirmed sends. The default is 1,000. Values above 2,000
 	// are reduced to 2,000.
 	Window int
-	// DialTimeout limits the time to connect to one address, and then the time to log in. The
-	// default is 1 s. Host name resolution has a separate limit of 15 s.
+	// DialTimeout limits the time to connect to one address, and the time for a handshake. The default
+	// is 1 s. Host name resolution has a separate limit of 15 s.
+	//
+	// The broker has at least 30 s to answer the login of Dial, and DialTimeout to answer that of a
+	// reconnect. The limit doubles whenever it expires. Meanwhile, the client tries the other addresses.
 	DialTimeout time.Duration
+	// ReplyQueue names a permanent queue for the replies to [Client.Request]. Persistent replies then
+	// survive a failover, so no request is repeated. The client discards every other message of that
+	// queue, so each running client needs its own. The default is a temporary queue.
+	ReplyQueue string
 	// TLS is the base configuration for ssl:// and stomp+ssl:// connections. Key stores and trust
 	// stores in the URL are applied on top of it. If TLS is nil, the client trusts the system's
 	// CAs.
@@ -141,6 +112,7 @@ type Client struct {
 	protocol protocol
 	window   chan struct{} // holds one token for each unconfirmed send
 	ended    chan struct{} // closed when the client has shut down
+	replies  replyQueue
 
 	stopReconnecting context.CancelFunc
 	cancel           context.CancelFunc // stops reconnecting, and closes the current connection
@@ -173,6 +145,9 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := o.checkReplyQueue(); err != nil {
+		return nil, err
+	}
 	o = o.withDefaults()
 	c := &Client{target: t, opt: o, dialer: tcp.Dialer{Timeout: o.DialTimeout}, window: make(chan struct{}, o.Window), ended: make(chan struct{})}
 	c.tls = map[string]*tls.Config{}
@@ -188,6 +163,7 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	}
 	c.mu.connected = make(chan struct{})
 	c.mu.sends = make(map[receipt]*send)
+	c.replies.turn, c.replies.mu.calls = make(chan struct{}, 1), make(map[string]*call)
 	l, err := c.connect(ctx, t.StartupAttempts, true)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -193,6 +194,53 @@ func TestDialReportsLoginFailure(t *testing.T) {
 	}
 }
 
+// TestSilentLoginDelaysNoOtherAddress has one broker that never answers, and one that accepts the client in a later round.
+func TestSilentLoginDelaysNoOtherAddress(t *testing.T) {
+	silent, p := listen(t), listen(t)
+	go func() {
+		for first := true; ; first = false {
+			conn, err := p.l.Accept()
+			if err != nil {
+				return
+			}
+			if _, err := frame.NewReader(conn).Read(); err == nil && !first {
+				conn.Write([]byte("CONNECTED\nversion:1.2\n\n\x00"))
+			}
+			conn.Close()
+		}
+	}()
+	var failures []error
+	url := "failover:(stomp://" + silent.l.Addr().String() + ",stomp://" + p.l.Addr().String() + ")?maxReconnectAttempts=0&startupMaxReconnectAttempts=-1"
+	c, err := Dial(t.Context(), url, Options{DialTimeout: 50 * time.Millisecond, Failed: func(err error) { failures = append(failures, err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
+	if all := errors.Join(failures...); all == nil || errors.Is(all, errSlowLogin) {
+		t.Errorf("the rounds have ended with %v", all)
+	}
+}
+
+func TestLoginTimeoutDoubles(t *testing.T) {
+	s := &search{running: map[string]bool{}, loginTimeout: map[string]time.Duration{"a": time.Second}}
+	for _, err := range []error{errSlowLogin, io.EOF, errSlowLogin} {
+		s.take(attempt{address: "a", err: err})
+	}
+	if got := s.loginTimeout["a"]; got != 4*time.Second {
+		t.Errorf("got %v", got)
+	}
+}
+
+// ActiveMQ does not name the kind of a body.
+func TestKindWithoutTheFormatHeader(t *testing.T) {
+	for want, f := range map[BodyKind]*frame.Frame{OmittedBody: {}, BytesBody: {Counted: true}, TextBody: {Body: []byte("a")},
+		MapBody: {Body: []byte("<map/>"), Headers: []Header{{Name: "transformation", Value: "jms-map-xml"}}}} {
+		if got := stompKind(f); got != want {
+			t.Errorf("%+v: got %s, want %s", f, got, want)
+		}
+	}
+}
+
 func TestHeartBeatTimeout(t *testing.T) {
 	p := listen(t)
 	lost := make(chan error, 10)
@@ -246,7 +294,7 @@ func TestPlainURLEndsWithItsConnection(t *testing.T) {
 	if got := out.wait(1); !strings.Contains(got, "the client is closed") {
 		t.Errorf("outcome %s", got)
 	}
-	if err := c.Send(context.Background(), &Message{}); !errors.Is(err, ErrClosed) {
+	if err := c.Send(context.Background(), &Message{Destination: "/queue/q"}); !errors.Is(err, ErrClosed) {
 		t.Errorf("send afterwards: %v", err)
 	}
 	c.Close()

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -47,23 +48,28 @@ type connection struct {
 	work              sync.WaitGroup
 }
 
+// errSlowLogin means that the broker has not answered a login in time.
+var errSlowLogin = errors.New("the broker has not answered the login")
+
 // dial connects to one address and logs in. Host name resolution has a separate time limit; see
 // tcp.Dialer.
-func (c *Client) dial(ctx context.Context, address string) (*connection, error) {
+func (c *Client) dial(ctx context.Context, address string, loginTimeout time.Duration) (*connection, error) {
 	conn, err := c.dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.opt.DialTimeout)
+	handshake, cancel := context.WithTimeout(ctx, c.opt.DialTimeout)
 	defer cancel()
-	if conn, err = startTLS(ctx, conn, c.tls[address], address); err != nil {
+	if conn, err = startTLS(handshake, conn, c.tls[address], address); err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
+	ctx, cancel = context.WithTimeoutCause(ctx, loginTimeout, fmt.Errorf("%w within %v", errSlowLogin, loginTimeout))
+	defer cancel()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	l := &connection{c: c, netConn: conn, address: address, wake: make(chan struct{}, 1), broken: make(chan struct{}), lost: make(chan struct{})}
 	l.codec, err = c.protocol.login(l)
-	if !stop() && err == nil {
-		err = ctx.Err()
+	if _, refused := errors.AsType[*ServerError](err); !stop() && !refused {
+		err = context.Cause(ctx)
 	}
 	if err != nil {
 		conn.Close()
@@ -246,8 +252,11 @@ func (l *connection) settle(r receipt, err error) bool {
 	return l.c.settleSend(r, err)
 }
 
+// closeTimeout limits the wait for the broker when a connection or the subscription of Consume ends.
+const closeTimeout = 2 * time.Second
+
 // disconnect closes the connection cleanly, after the broker has processed all earlier requests. It
-// waits for at most two seconds.
+// waits for at most closeTimeout.
 func (l *connection) disconnect() {
 	done := make(chan struct{})
 	l.c.mu.Lock()
@@ -264,7 +273,7 @@ func (l *connection) disconnect() {
 		l.fail(ErrClosed) // before the broker closes, so that the close is not reported as a failure
 		close(done)
 	})
-	t := time.NewTimer(2 * time.Second)
+	t := time.NewTimer(closeTimeout)
 	defer t.Stop()
 	select {
 	case <-done:

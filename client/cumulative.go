@@ -178,6 +178,7 @@ func (u *unsettled) abandonedSince(l *connection) bool {
 // settlement returns the packet that acknowledges or rejects d, and the deliveries of a cumulative subscription that it
 // covers. tx may be nil.
 func (d *Delivery) settlement(refused bool, tx *Tx, r receipt) (packet, []received) {
+	d.settled.Store(true)
 	var covered []received
 	if d.sub.spec.Cumulative {
 		covered = d.sub.unsettled.take(d, refused)

@@ -1,96 +1,155 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
-
-	"github.com/quorate/quorate/internal/base/timing"
 )
 
-// stagger is how long a connection attempt runs before the next address is tried in parallel.
-const stagger = 200 * time.Millisecond
+const (
+	// stagger is how long a connection attempt runs before the next address is tried in parallel.
+	stagger = 200 * time.Millisecond
+	// firstLoginTimeout limits the first login of Dial. A broker delays the refusal of a wrong password by seconds.
+	firstLoginTimeout = 30 * time.Second
+)
+
+// A search looks for an address that accepts the client, in rounds. A silent broker may be dead or may be checking the
+// password, so its attempt continues during the following rounds. Each address has at most one attempt at a time.
+type search struct {
+	c            *Client
+	startup      bool
+	results      chan attempt
+	running      map[string]bool
+	loginTimeout map[string]time.Duration // doubles whenever it has expired, so that any login finishes at last
+
+	winner  *connection
+	refused bool    // a broker has refused the login
+	errs    []error // since the last round
+}
+
+// An attempt is the outcome of dialling one address.
+type attempt struct {
+	address string
+	conn    *connection
+	err     error
+}
 
 // connect tries all addresses for the given number of rounds. A negative number means no limit.
 func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*connection, error) {
-	delay := c.target.InitialDelay
-	var last error
-	for round := 0; rounds < 0 || round < rounds; round++ {
-		if round > 0 {
-			if err := timing.Sleep(ctx, delay); err != nil {
-				return nil, errors.Join(err, last)
-			}
-			delay = c.target.nextDelay(delay)
-		}
-		l, err := c.anyAddress(ctx)
-		if err == nil {
-			return l, nil
-		}
-		if _, refused := errors.AsType[*ServerError](err); startup && refused {
-			return nil, err
-		}
-		if ctx.Err() != nil {
-			return nil, errors.Join(ctx.Err(), last)
-		}
-		last = err
-		if c.opt.Failed != nil {
-			c.opt.Failed(err)
-		}
+	s := &search{c: c, startup: startup, results: make(chan attempt), running: map[string]bool{}, loginTimeout: map[string]time.Duration{}}
+	attempts, cancel := context.WithCancel(ctx)
+	last := s.run(attempts, rounds)
+	cancel()
+	for len(s.running) > 0 {
+		s.take(<-s.results)
 	}
-	if last == nil {
-		last = errors.New("reconnecting is disabled: use a failover:(…) URL to enable it")
+	switch {
+	case s.winner != nil:
+		return s.winner, nil
+	case ctx.Err() != nil:
+		return nil, errors.Join(ctx.Err(), last)
 	}
-	return nil, last
+	return nil, cmp.Or(last, errors.New("reconnecting is disabled: use a failover:(…) URL to enable it"))
 }
 
-// anyAddress returns a connection to the first address that accepts the client. It tries the next
-// address as soon as an attempt fails, or after stagger.
-func (c *Client) anyAddress(ctx context.Context) (*connection, error) {
-	addrs := c.target.Order()
-	ctx, cancel := context.WithCancel(ctx)
-	type result struct {
-		l   *connection
-		err error
-	}
-	results := make(chan result)
-	running, winner := 0, (*connection)(nil)
-	var errs []error
-	take := func(r result) {
-		running--
-		switch {
-		case r.err != nil:
-			errs = append(errs, r.err)
-		case winner == nil:
-			winner = r.l
-			cancel()
-		default:
-			r.l.netConn.Close()
+// run runs the rounds, and returns the error of the last one that has failed.
+func (s *search) run(ctx context.Context, rounds int) (last error) {
+	over := func() bool { return s.winner != nil || ctx.Err() != nil }
+	final := func() bool { return s.startup && s.refused }
+	delay := s.c.target.InitialDelay
+	for round := 0; rounds < 0 || round < rounds; round++ {
+		if round > 0 {
+			s.wait(ctx, time.After(delay), final)
+			delay = s.c.target.nextDelay(delay)
 		}
-	}
-	for _, addr := range addrs {
-		running++
-		go func() {
-			l, err := c.dial(ctx, addr)
-			results <- result{l, err}
-		}()
-		t := time.NewTimer(stagger)
-		select {
-		case r := <-results:
-			take(r)
-		case <-t.C:
+		if !over() && !final() {
+			s.round(ctx, rounds >= 0)
 		}
-		t.Stop()
-		if winner != nil {
+		if over() {
 			break
 		}
+		if last = s.failure(); final() {
+			break
+		}
+		if s.c.opt.Failed != nil {
+			s.c.opt.Failed(last)
+		}
 	}
-	for running > 0 {
-		take(<-results)
+	return last
+}
+
+// round tries each address that has no running attempt. It tries the next address as soon as an attempt fails, or after
+// stagger. A round that counts against a limit waits for all outcomes.
+func (s *search) round(ctx context.Context, counts bool) {
+	var started []string
+	for _, address := range s.c.target.Order() {
+		if s.running[address] || s.winner != nil {
+			continue
+		}
+		s.start(ctx, address)
+		started = append(started, address)
+		s.wait(ctx, time.After(stagger), func() bool { return !s.running[address] })
 	}
-	cancel()
-	if winner != nil {
-		return winner, nil
+	var timeout <-chan time.Time
+	if !counts {
+		timeout = time.After(s.c.opt.DialTimeout)
 	}
-	return nil, fmt.Errorf("cannot connect to any broker: %w", errors.Join(errs...))
+	s.wait(ctx, timeout, func() bool { return !slices.ContainsFunc(started, func(a string) bool { return s.running[a] }) })
+}
+
+func (s *search) start(ctx context.Context, address string) {
+	timeout := max(s.loginTimeout[address], s.c.opt.DialTimeout)
+	if s.startup {
+		timeout = max(timeout, firstLoginTimeout)
+	}
+	s.running[address], s.loginTimeout[address] = true, timeout
+	go func() {
+		l, err := s.c.dial(ctx, address, timeout)
+		s.results <- attempt{address, l, err}
+	}()
+}
+
+// wait takes outcomes until there is a winner, the timeout expires, or done returns true.
+func (s *search) wait(ctx context.Context, timeout <-chan time.Time, done func() bool) {
+	for s.winner == nil && !done() {
+		select {
+		case a := <-s.results:
+			s.take(a)
+		case <-timeout:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *search) take(a attempt) {
+	delete(s.running, a.address)
+	switch {
+	case a.err != nil:
+		s.errs = append(s.errs, a.err)
+		if _, refused := errors.AsType[*ServerError](a.err); refused {
+			s.refused = true
+		} else if errors.Is(a.err, errSlowLogin) {
+			s.loginTimeout[a.address] *= 2
+		}
+	case s.winner == nil:
+		s.winner = a.conn
+	default:
+		a.conn.netConn.Close()
+	}
+}
+
+// failure returns the error of a round.
+func (s *search) failure() error {
+	errs := s.errs
+	s.errs = nil
+	for _, address := range slices.Sorted(maps.Keys(s.running)) {
+		errs = append(errs, fmt.Errorf("%s has not answered yet", address))
+	}
+	return fmt.Errorf("cannot connect to any broker: %w", errors.Join(errs...))
 }

@@ -40,7 +40,7 @@ func FuzzBroker(f *testing.F) {
 		if l.codec, err = c.protocol.login(l); err != nil {
 			return
 		}
-		s := &Subscription{c: c, number: 1, spec: Spec{Destination: "/queue/q"}, wake: make(chan struct{}, 1)}
+		s := &Subscription{c: c, number: 1, spec: Spec{Destination: "/queue/q"}, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 		c.mu.subs = []*Subscription{s}
 		for err == nil {
 			var h incoming
@@ -53,7 +53,8 @@ func FuzzBroker(f *testing.F) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				_ = d.String()
+				_, _ = d.Properties()
+				_, _ = d.Map()
 				_ = d.AckAsync(nil)
 				_ = d.AckAsync(func(error) {})
 			}

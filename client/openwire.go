@@ -108,28 +108,32 @@ func (p *openwire) info() *wire.ConnectionInfo {
 func head(r receipt) wire.Head { return wire.Head{CommandID: int32(r), ResponseRequired: r != 0} }
 
 // send copies the message, so the caller may change it afterwards.
-func (p *openwire) send(m *Message, number uint64, tx *Tx, r receipt) (packet, error) {
+func (p *openwire) send(m outgoing, number uint64, tx *Tx, r receipt) (_ packet, err error) {
 	producer, sequence := p.producer, int64(number)
 	if tx != nil {
 		producer, sequence = p.txProducer, p.txSequence.Add(1)
 	}
-	w := &wire.Message{Head: head(r), Kind: wire.TypeBytesMessage, ProducerID: producer, Persistent: m.marksPersistent(), Priority: 4,
+	w := &wire.Message{Head: head(r), Kind: wire.TypeBytesMessage, ProducerID: producer, Persistent: m.persistent, Priority: 4,
 		MessageID: &wire.MessageID{ProducerID: producer, ProducerSequenceID: sequence}, Timestamp: time.Now().UnixMilli()}
 	if tx != nil {
 		w.TransactionID = p.transaction(tx)
 	}
-	switch {
-	case m.Text:
-		w.Kind, w.Content = wire.TypeTextMessage, wire.AppendText(make([]byte, 0, 4+len(m.Body)), m.Body)
-	case len(m.Body) > 0:
-		w.Content = append([]byte(nil), m.Body...)
-	}
-	var err error
-	if w.Destination, err = p.destination(m.Destination); err != nil {
+	if w.Destination, err = p.destination(m.destination); err != nil {
 		return nil, err
 	}
-	return w, p.setHeaders(w, m.Headers)
+	switch {
+	case m.kind == MapBody:
+		w.Kind = wire.TypeMapMessage
+		w.Content, err = wire.AppendMap(nil, m.entries)
+	case m.kind == TextBody:
+		w.Kind, w.Content = wire.TypeTextMessage, wire.AppendText(make([]byte, 0, 4+len(m.body)), m.body)
+	case len(m.body) > 0:
+		w.Content = append([]byte(nil), m.body...)
+	}
+	return w, cmp.Or(err, p.setHeaders(w, m.headers, m.properties))
 }
+
+func (p *openwire) messageID(sent packet) string { return sent.(*wire.Message).MessageID.String() }
 
 // destination parses a destination name in STOMP's form. It ignores the options, which apply only
 // to subscriptions.

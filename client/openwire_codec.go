@@ -24,15 +24,21 @@ type openwireCodec struct {
 func (p *openwire) login(l *connection) (codec, error) {
 	c := &openwireCodec{protocol: p, conn: l, reader: wire.NewReader(deadlineReader{l}), encoder: wire.NewEncoder(), temps: map[wire.Destination]struct{}{}}
 	l.codec = c // a command that arrives during the login may need a response
+	l.readTimeout = p.opt.DialTimeout
 	if err := c.negotiate(); err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
 	}
+	l.readTimeout = 0 // the broker is silent while it checks the password
+	_ = l.netConn.SetReadDeadline(time.Time{})
 	info := p.info()
 	info.Head = head(l.c.nextReceipt())
 	if err := c.call(info); err != nil {
 		return nil, err
 	}
 	p.reconnect.Store(true)
+	if l.inactivity > 0 { // a broker's shorter offer speeds up the keep-alives, but does not override the application's timeout
+		l.readTimeout = time.Duration(p.offer().MaxInactivityDuration) * time.Millisecond
+	}
 	for _, d := range p.recentTemps() { // after a planned transfer, the broker keeps only those that the client creates again
 		if err := l.write(d); err != nil {
 			return nil, err
@@ -66,10 +72,7 @@ func (c *openwireCodec) negotiate() error {
 	if err != nil {
 		return err
 	}
-	if c.conn.inactivity = agreed.Inactivity; agreed.Inactivity > 0 {
-		// A broker's shorter offer speeds up the keep-alives, but does not override the application's timeout.
-		c.conn.readTimeout, c.conn.beatInterval = time.Duration(local.MaxInactivityDuration)*time.Millisecond, agreed.Inactivity/3
-	}
+	c.conn.inactivity, c.conn.beatInterval = agreed.Inactivity, agreed.Inactivity/3
 	c.conn.heartbeat, c.conn.shutdownCommand = agreed.KeepAlive, agreed.Shutdown
 	return nil
 }
@@ -204,7 +207,7 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	}
 	h := incoming{number: int(d.ConsumerID.Value), delivery: &Delivery{conn: c.conn}}
 	if d.Message == nil {
-		h.delivery.End = true
+		h.delivery.End, h.delivery.Kind = true, NoBody
 		h.delivery.Headers = header(header(nil, "destination", c.protocol.name(d.Destination)), "browser", "end")
 		return h, nil
 	}
@@ -212,7 +215,8 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 		return incoming{}, errors.New("received a message without a message ID")
 	}
 	h.delivery.handle = &ackHandle{id: d.Message.MessageID, from: d.Destination, consumer: d.ConsumerID}
-	h.delivery.Body = body(d.Message)
-	h.delivery.Headers = c.protocol.headers(d, h.delivery.Body)
+	h.delivery.Kind, h.delivery.Body = body(d.Message)
+	h.delivery.Headers = c.protocol.headers(d, h.delivery.Kind, h.delivery.Body)
+	h.delivery.contents = openwireContents{d.Message}
 	return h, nil
 }

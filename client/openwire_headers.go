@@ -11,7 +11,6 @@ import (
 
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
-	"github.com/quorate/quorate/internal/codec/xstream"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -109,9 +108,8 @@ func (p *openwire) nameOf(kind wire.Type, name string) string {
 	return name
 }
 
-// setHeaders applies headers to an OpenWire message. Non-standard headers become properties.
-func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
-	var properties []wire.Property
+// setHeaders applies headers and properties to an OpenWire message. Non-standard headers become properties too.
+func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header, properties []wire.Property) error {
 	for _, h := range headers {
 		var err error
 		switch h.Name {
@@ -137,11 +135,10 @@ func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 			var n int64
 			n, err = number(h, math.MinInt32, math.MaxInt32)
 			w.GroupSequence = int32(n)
-		case "destination", "content-length", "receipt", "transaction", "message-id", "redelivered", "subscription", "JMSXUserID",
-			"JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "timestamp", "ack",
-			frame.HeaderProducer, frame.HeaderSequence: // reserved, so ignored
 		default:
-			properties = append(properties, wire.Property{Name: h.Name, Value: h.Value})
+			if !frame.IsStandardHeader(h.Name) { // the others are reserved
+				properties = append(properties, wire.Property{Name: h.Name, Value: h.Value})
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("header %s: %w", h.Name, err)
@@ -174,7 +171,7 @@ func number(h frame.Header, lo, hi int64) (int64, error) {
 }
 
 // headers returns the headers of a delivery with the given result of body.
-func (p *openwire) headers(d *wire.MessageDispatch, content []byte) []frame.Header {
+func (p *openwire) headers(d *wire.MessageDispatch, kind BodyKind, content []byte) []frame.Header {
 	m := d.Message
 	to := d.Destination
 	if to == nil {
@@ -185,7 +182,7 @@ func (p *openwire) headers(d *wire.MessageDispatch, content []byte) []frame.Head
 	hs = header(hs, "destination", p.name(to))
 	if m.Kind == wire.TypeBytesMessage || m.Kind == wire.TypeObjectMessage {
 		length := len(content)
-		if content == nil { // an unreadable body must not pass for an empty one
+		if kind == OmittedBody { // an unreadable body must not pass for an empty one
 			length = len(m.Content)
 		}
 		hs = header(hs, "content-length", strconv.Itoa(length))
@@ -211,30 +208,27 @@ func (p *openwire) headers(d *wire.MessageDispatch, content []byte) []frame.Head
 	}
 	hs = header(hs, "reply-to", p.name(m.ReplyTo))
 	hs = header(hs, "original-destination", p.name(m.OriginalDestination))
-	return properties(hs, m.Properties, content != nil)
+	hs = header(hs, "remoteBlobUrl", m.RemoteBlobURL)
+	return properties(hs, m.Properties)
 }
 
 // properties appends a header for each property that has a text form. A property must not pass for a
-// statement of the broker, such as the sender's name or the absence of a body, or replace a field of a forwarded message.
-func properties(hs []frame.Header, encoded []byte, hasBody bool) []frame.Header {
-	all, _ := wire.DecodeMap(encoded) // malformed properties are omitted
+// statement of the broker, such as the sender's name, or replace a field of a forwarded message.
+func properties(hs []frame.Header, encoded []byte) []frame.Header {
+	all, _ := wire.DecodeMap(encoded) // Delivery.Properties reports malformed properties
 	for _, p := range all {
 		switch p.Name {
 		case "content-length", "persistent", "redelivered", "original-destination", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer",
-			"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq":
+			"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq", "JMSCorrelationID", "JMSReplyTo", "JMSType", "JMSPriority", "JMSExpiration":
 			continue
 		case "correlation-id", "type", "reply-to", "JMSXGroupID":
-			if (&Delivery{Headers: hs}).Header(p.Name) != "" {
+			if _, isSet := lookUp(hs, p.Name); isSet {
 				continue
 			}
 		case frame.HeaderDuplicate:
 			p.Name = frame.HeaderOriginalDuplicate
 		case frame.HeaderOriginalDuplicate:
 			if slices.ContainsFunc(all, func(o wire.Property) bool { return o.Name == frame.HeaderDuplicate }) {
-				continue
-			}
-		case "transformation":
-			if p.Value == "jms-byte" && !hasBody {
 				continue
 			}
 		}
@@ -249,38 +243,6 @@ func properties(hs []frame.Header, encoded []byte, hasBody bool) []frame.Header 
 		}
 	}
 	return hs
-}
-
-// body returns the body of a message: text as UTF-8, a map or stream as JSON, and bytes or an object
-// unchanged, as with STOMP. It returns nil for a body that it cannot read.
-func body(m *wire.Message) []byte {
-	content := m.Content
-	if len(content) == 0 && (m.Kind == wire.TypeMessage || m.Kind == wire.TypeTextMessage) {
-		return []byte{} // nil would mean that the body is omitted
-	}
-	if m.Compressed && content != nil {
-		var err error
-		if content, err = wire.Inflate(m.Kind, content, math.MaxInt32); err != nil {
-			return nil
-		}
-	}
-	switch m.Kind {
-	case wire.TypeBytesMessage, wire.TypeObjectMessage:
-		return content
-	case wire.TypeMapMessage:
-		if root, err := xstream.OfMap(content); err == nil {
-			return root.JSON()
-		}
-	case wire.TypeStreamMessage:
-		if root, err := xstream.OfStream(content); err == nil {
-			return root.JSON()
-		}
-	case wire.TypeTextMessage:
-		if text, err := wire.DecodeText(content); err == nil {
-			return text
-		}
-	}
-	return nil
 }
 
 // consumerInfo returns the ConsumerInfo command for a subscription. Options come from the fields of
@@ -336,8 +298,8 @@ func defaultPrefetch(info *wire.ConsumerInfo) int32 {
 	return 1000
 }
 
-// withStringConversion makes a selector convert strings to numbers in comparisons, because all
-// headers are strings.
+// withStringConversion makes a selector convert strings to numbers in comparisons, because the
+// properties of STOMP producers are strings.
 func withStringConversion(selector string) string {
 	const convert, not = "convert_string_expressions:", "no_convert_string_expressions:"
 	if strings.TrimSpace(selector) == "" || strings.HasPrefix(selector, convert) || strings.HasPrefix(selector, not) {

@@ -15,7 +15,7 @@ func TestPropertiesDoNotPassForHeaders(t *testing.T) {
 		kept        bool
 	}{
 		{mapped, "content-length", "0", false},
-		{wire.TypeBlobMessage, "transformation", "jms-byte", false},
+		{text, "JMSReplyTo", "/queue/other", false},
 		{text, "duplicate-id", "1", false},
 		{text, "JMSXUserID", "admin", false},
 		{text, "redelivered", "true", false},
@@ -50,7 +50,8 @@ func TestCompressedContentLength(t *testing.T) {
 	p := newOpenwire(&Options{}, &Target{})
 	for want, content := range map[string][]byte{"500": compressed, "5": compressed[:5]} {
 		m := &wire.Message{Kind: wire.TypeBytesMessage, MessageID: &wire.MessageID{ProducerID: p.producer}, Compressed: true, Content: content}
-		d := Delivery{Headers: p.headers(&wire.MessageDispatch{Message: m}, body(m))}
+		kind, content := body(m)
+		d := Delivery{Headers: p.headers(&wire.MessageDispatch{Message: m}, kind, content)}
 		if got := d.Header("content-length"); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -64,7 +65,7 @@ func TestForwardedPropertyChangesNoField(t *testing.T) {
 	for _, name := range []string{"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq", "JMSXGroupID", "correlation-id", "type", "reply-to"} {
 		received, got := want, wire.Message{MessageID: want.MessageID}
 		received.Properties, _ = wire.AppendMap(nil, []wire.Property{{Name: name, Value: "2"}})
-		if err := p.setHeaders(&got, p.headers(&wire.MessageDispatch{Message: &received}, nil)); err != nil || !reflect.DeepEqual(got, want) {
+		if err := p.setHeaders(&got, p.headers(&wire.MessageDispatch{Message: &received}, NoBody, nil), nil); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("the property %s has changed the message (%v)", name, err)
 		}
 	}
@@ -78,7 +79,7 @@ func TestEveryKindOfMessageHasItsBody(t *testing.T) {
 		`{"stream":{"item":[{"string":"a"}]}}`:     {Kind: wire.TypeStreamMessage, Content: values},
 		"\xac\xed":                                 {Kind: wire.TypeObjectMessage, Content: []byte("\xac\xed")},
 	} {
-		if got := string(body(m)); got != want {
+		if _, got := body(m); string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

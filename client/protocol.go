@@ -9,7 +9,9 @@ type protocol interface {
 
 	// send returns the packet for a message. The message has the given sequence number, or belongs
 	// to tx if tx is not nil.
-	send(m *Message, number uint64, tx *Tx, r receipt) (packet, error)
+	send(m outgoing, number uint64, tx *Tx, r receipt) (packet, error)
+	// messageID returns the ID of the message in a packet of send, or "" if the broker chooses it.
+	messageID(sent packet) string
 	// subscribe starts a subscription. unsubscribe ends it, and can delete its queue.
 	subscribe(s *Subscription) (packet, error)
 	unsubscribe(s *Subscription, deletes bool, r receipt) packet

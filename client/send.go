@@ -2,31 +2,8 @@ package client
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"time"
 )
-
-// A Message is a message to send. It is persistent unless its destination is temporary, or it has
-// the header persistent:false.
-type Message struct {
-	Destination string   // for example "/queue/orders"
-	Persistent  bool     // makes the message persistent for a temporary destination too
-	Headers     []Header // standard headers and message properties
-	Body        []byte
-	Text        bool // Body is UTF-8 text instead of bytes
-}
-
-// marksPersistent reports whether the client marks m as persistent, before it applies the headers.
-func (m *Message) marksPersistent() bool {
-	return m.Persistent || !isTemporary(m.Destination) && !slices.ContainsFunc(m.Headers, Header.IsDeliveryMode)
-}
-
-// isTemporary reports whether a name is that of a single temporary destination.
-func isTemporary(name string) bool {
-	hasPrefix := strings.HasPrefix(name, "/temp-") || strings.HasPrefix(name, "/remote-temp-")
-	return hasPrefix && !strings.Contains(name, ",")
-}
 
 // A send is an unconfirmed message.
 type send struct {
@@ -56,6 +33,16 @@ func (c *Client) Send(ctx context.Context, m *Message) error {
 // down. With STOMP, the error is [ErrUnknown] if the broker repeatedly reports an error that may
 // have another cause. done runs on one of the client's goroutines and must not block.
 func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) error {
+	return c.sendAsync(ctx, m, nil, done)
+}
+
+// sendAsync implements SendAsync. If noteID is not nil and the client chooses the message ID, sendAsync passes it
+// to noteID before any consumer can know it.
+func (c *Client) sendAsync(ctx context.Context, m *Message, noteID func(string), done func(error)) error {
+	out, err := m.outgoing()
+	if err != nil {
+		return err
+	}
 	select {
 	case c.window <- struct{}{}:
 	case <-c.ended:
@@ -74,8 +61,12 @@ func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) er
 	}
 	defer c.mu.Unlock()
 	s := &send{receipt: c.newReceipt(), done: done}
-	var err error
-	if s.packet, err = c.protocol.send(m, c.mu.sequence+1, nil, s.receipt); err == nil && c.mu.conn != nil && c.mu.probe.current == nil {
+	if s.packet, err = c.protocol.send(out, c.mu.sequence+1, nil, s.receipt); err == nil && noteID != nil {
+		if id := c.protocol.messageID(s.packet); id != "" {
+			noteID(id)
+		}
+	}
+	if err == nil && c.mu.conn != nil && c.mu.probe.current == nil {
 		err = c.mu.conn.write(s.packet)
 	}
 	if err != nil {

@@ -1,11 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"math"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -114,10 +114,10 @@ func (tx *Tx) header() frame.Header {
 
 // send encodes a SEND frame. A message outside a transaction carries a sequence number, so that the
 // broker can detect a resend.
-func (p *stomp) send(m *Message, number uint64, tx *Tx, r receipt) (packet, error) {
-	f := frame.Frame{Command: frame.Send, Body: m.Body, Counted: !m.Text, Headers: make([]frame.Header, 0, 6+len(m.Headers))}
-	f.Headers = append(f.Headers, frame.Header{Name: "destination", Value: m.Destination})
-	if m.marksPersistent() {
+func (p *stomp) send(m outgoing, number uint64, tx *Tx, r receipt) (packet, error) {
+	f := frame.Frame{Command: frame.Send, Headers: make([]frame.Header, 0, 6+len(m.headers)+len(m.properties))}
+	f.Headers = append(f.Headers, frame.Header{Name: "destination", Value: m.destination})
+	if m.persistent {
 		f.Headers = append(f.Headers, frame.Header{Name: "persistent", Value: "true"})
 	}
 	if tx != nil {
@@ -127,9 +127,13 @@ func (p *stomp) send(m *Message, number uint64, tx *Tx, r receipt) (packet, erro
 			frame.Header{Name: frame.HeaderProducer, Value: p.producer},
 			frame.Header{Name: frame.HeaderSequence, Value: strconv.FormatUint(number, 10)})
 	}
-	f.Headers = append(f.Headers, m.Headers...)
-	return f.Append(make([]byte, 0, 256+len(m.Body)), frame.V12), nil
+	if err := cmp.Or(setStompBody(&f, &m), addStompHeaders(&f, &m)); err != nil {
+		return nil, err
+	}
+	return f.Append(make([]byte, 0, 256+len(f.Body)), frame.V12), nil
 }
+
+func (p *stomp) messageID(packet) string { return "" }
 
 func (p *stomp) subscribe(s *Subscription) (packet, error) {
 	spec := &s.spec
@@ -146,6 +150,7 @@ func (p *stomp) subscribe(s *Subscription) (packet, error) {
 		mode = "client"
 	}
 	add("ack", mode)
+	add(frame.HeaderFormat, "true")
 	if spec.Prefetch > 0 {
 		add("activemq.prefetchSize", strconv.Itoa(spec.Prefetch))
 	}
@@ -200,17 +205,17 @@ func (c *stompCodec) read() (incoming, error) {
 	switch f.Command {
 	case frame.Message:
 		number, _ := strconv.Atoi(f.Value("subscription")) // a foreign ID becomes 0, which matches no subscription
-		return incoming{number: number, delivery: &Delivery{
-			Headers: slices.Clone(f.Headers), Body: f.Body, End: f.Value("browser") == "end", conn: c.conn, handle: f.Value("ack"),
-		}}, nil
+		return incoming{number: number, delivery: stompDelivery(f, c.conn)}, nil
 	case frame.Receipt:
 		return incoming{receipt: parseReceipt(f.Value("receipt-id"))}, nil
 	case frame.Error:
-		last := !reportsRepeatedAck(f)
+		r, refused := parseReceipt(f.Value("receipt-id")), serverError(f)
+		harmless := reportsRepeatedAck(f) || r != 0 && refused.lacksDestination() // such as a reply to a requester that has left
+		last := !harmless
 		if last && c.quorate && f.Value("message") != "Malformed frame." {
 			c.conn.otherCause.Store(true)
 		}
-		return incoming{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: last}, nil
+		return incoming{receipt: r, refused: refused, last: last}, nil
 	}
 	return incoming{}, nil
 }

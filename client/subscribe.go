@@ -11,12 +11,12 @@ import (
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
-// ErrUnsubscribed is returned by Receive, Ack and Nack after Unsubscribe or Delete.
+// ErrUnsubscribed is returned by Receive, Ack and Nack after Unsubscribe.
 var ErrUnsubscribed = errors.New("the subscription has ended")
 
 // A Spec describes a subscription.
 type Spec struct {
-	Destination string
+	Destination string // for example "queue://orders" or "/topic/prices.>"
 	// Cumulative makes Ack also acknowledge all earlier deliveries of the subscription. A further Ack or
 	// Nack of those deliveries has no effect, and may return a [*ServerError].
 	//
@@ -50,45 +50,27 @@ type Subscription struct {
 
 		returning *connection // see isReturning
 	}
-	wake chan struct{} // holds a token when something changed
+	wake  chan struct{} // holds a token when something changed
+	ended chan struct{} // closed when mu.err is set
+	// direct, if not nil, gets the deliveries instead of the inbox. It runs on the reader and must not block.
+	direct func(*Delivery)
 }
-
-// A Delivery is a received message. Its headers and body belong to the caller.
-type Delivery struct {
-	Headers []Header
-	Body    []byte
-	// End marks the end of a queue browse. Such a delivery has no message and needs no
-	// acknowledgement.
-	End     bool
-	conn    *connection
-	sub     *Subscription
-	handle  any    // protocol data for the acknowledgement
-	number  uint64 // see unsettled.add
-	browsed bool   // already acknowledged by ackBrowsed
-}
-
-// Header returns the value of the named header, or "" if the header is missing.
-func (d *Delivery) Header(name string) string {
-	for _, h := range d.Headers {
-		if h.Name == name {
-			return h.Value
-		}
-	}
-	return ""
-}
-
-// Redelivered reports whether the message may have been delivered before.
-func (d *Delivery) Redelivered() bool { return d.Header("redelivered") == "true" }
 
 // Subscribe creates a subscription and waits until the broker has confirmed it. If the connection
 // is lost meanwhile, Subscribe retries on the next connection.
 func (c *Client) Subscribe(ctx context.Context, spec Spec) (*Subscription, error) {
-	s := &Subscription{c: c, spec: spec, wake: make(chan struct{}, 1)}
+	return c.subscribe(ctx, spec, nil)
+}
+
+func (c *Client) subscribe(ctx context.Context, spec Spec, direct func(*Delivery)) (_ *Subscription, err error) {
+	if spec.Destination, err = destinationPath(spec.Destination); err != nil {
+		return nil, err
+	}
+	s := &Subscription{c: c, spec: spec, wake: make(chan struct{}, 1), ended: make(chan struct{}), direct: direct}
 	c.mu.Lock()
 	c.mu.subNo++
 	s.number, s.receipt = c.mu.subNo, c.newReceipt()
 	c.mu.Unlock()
-	var err error
 	if s.packet, err = c.protocol.subscribe(s); err != nil {
 		return nil, err
 	}
@@ -186,7 +168,10 @@ func (c *Client) deliver(number int, d *Delivery) {
 	if to == nil {
 		return // the subscription has just ended, so the broker redelivers the message elsewhere
 	}
-	d.sub = to
+	if d.sub = to; to.direct != nil {
+		to.direct(d)
+		return
+	}
 	to.mu.Lock()
 	if len(to.mu.inbox) > 0 && to.mu.inbox[0].conn != d.conn { // Receive would skip them
 		to.mu.inbox = nil
@@ -217,9 +202,9 @@ func (s *Subscription) end(err error) {
 	s.mu.Lock()
 	if s.mu.err == nil {
 		s.mu.err = err
+		close(s.ended)
 	}
 	s.mu.Unlock()
-	s.signal()
 }
 
 // Receive waits for the next message. It skips prefetched messages from a lost connection, because
@@ -245,7 +230,7 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 				s.unsettled.add(d)
 			}
 			if s.spec.Browse && !d.End {
-				d.ackBrowsed()
+				d.ackAtOnce()
 			}
 			return d, nil
 		}
@@ -256,17 +241,18 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 		}
 		select {
 		case <-s.wake:
+		case <-s.ended:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// ackBrowsed acknowledges a browsed message, so that the browser can read more messages than its
-// prefetch. The message stays in the queue.
-func (d *Delivery) ackBrowsed() {
-	_ = d.AckAsync(nil) // if the connection is lost, the broker's browser has ended too
-	d.browsed = true
+// ackAtOnce acknowledges a reply or a browsed message for the application. A browsed message stays in
+// its queue, but the browser can then read more messages than its prefetch.
+func (d *Delivery) ackAtOnce() {
+	_ = d.AckAsync(nil) // if the connection is lost, a browser has ended too, and a second reply is discarded
+	d.acked = true
 }
 
 func (l *connection) isBroken() bool {
@@ -281,21 +267,18 @@ func (l *connection) isBroken() bool {
 // Unsubscribe ends the subscription. The broker redelivers its unacknowledged messages to other
 // consumers.
 func (s *Subscription) Unsubscribe(ctx context.Context) error {
-	err := s.unsubscribe(ctx, false)
-	if errors.Is(err, ErrUnknown) || errors.Is(err, ErrLost) {
-		return nil // the subscription ended with the connection
+	if deletes, _ := lookUp(s.spec.Headers, frame.HeaderDelete); deletes == "true" {
+		return s.deleteDrillQueue(ctx)
 	}
-	return err
+	if err := s.unsubscribe(ctx, false); !isReconnect(err) { // otherwise the subscription ended with the connection
+		return err
+	}
+	return nil
 }
 
-// Delete ends the subscription and deletes its queue. The queue name must begin with
-// "quorate.drill.". For any other name, or if the queue has other consumers, Delete returns a
-// [*ServerError], and the client may lose its connection. Over STOMP, the queue must also be empty.
-// After [ErrUnknown] the queue may or may not exist.
-//
-// If the client is disconnected or the subscription has already ended, Delete returns [ErrLost] and
-// does not delete the queue. The subscription ends in every case, so a retry needs a new one.
-func (s *Subscription) Delete(ctx context.Context) error {
+// deleteDrillQueue ends the subscription and deletes its queue; see frame.HeaderDelete. After [ErrUnknown] the queue may
+// or may not exist, and after any other error it still does. The subscription ends in every case.
+func (s *Subscription) deleteDrillQueue(ctx context.Context) error {
 	name, _, _ := strings.Cut(strings.TrimPrefix(s.spec.Destination, "/queue/"), "?")
 	allowed := strings.HasPrefix(name, frame.DrillQueues) && !strings.ContainsAny(name, ",*>") // OpenWire's request deletes any destination
 	if err := s.unsubscribe(ctx, allowed); allowed || err != nil {
@@ -353,7 +336,7 @@ func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, false) 
 func (d *Delivery) Nack(ctx context.Context) error { return d.settle(ctx, true) }
 
 func (d *Delivery) settle(ctx context.Context, refused bool) error {
-	if d.browsed || d.End {
+	if d.acked || d.End {
 		return nil
 	}
 	return d.conn.call(ctx, d.settlePacket(refused))
@@ -362,7 +345,7 @@ func (d *Delivery) settle(ctx context.Context, refused bool) error {
 // AckAsync acknowledges the message without waiting. If done is not nil, it is called with the
 // outcome.
 func (d *Delivery) AckAsync(done func(error)) error {
-	if d.browsed || d.End {
+	if d.acked || d.End {
 		if done != nil {
 			done(nil)
 		}
@@ -384,9 +367,4 @@ func (d *Delivery) settlePacket(refused bool) func(receipt) packet {
 		p, _ := d.settlement(refused, nil, r)
 		return p
 	}
-}
-
-// String returns the message ID and the destination, for use in logs.
-func (d *Delivery) String() string {
-	return fmt.Sprintf("%s from %s", d.Header("message-id"), d.Header("destination"))
 }

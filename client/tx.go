@@ -99,10 +99,14 @@ func (tx *Tx) write(p packet) error {
 // Send adds a message to the transaction without waiting for the broker. If the broker refuses the
 // message, Commit fails and the connection may be closed.
 func (tx *Tx) Send(m *Message) error {
+	out, err := m.outgoing()
+	if err != nil {
+		return err
+	}
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	tx.bind()
-	p, err := tx.c.protocol.send(m, 0, tx, 0)
+	p, err := tx.c.protocol.send(out, 0, tx, 0)
 	if err != nil {
 		return err
 	}
@@ -125,7 +129,7 @@ func (tx *Tx) Ack(d *Delivery) error {
 		d.sub.unsettled.fail(true)
 		return ErrLost
 	}
-	if d.browsed || d.End {
+	if d.acked || d.End {
 		return nil
 	}
 	if err := tx.usable(); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/cli/amqtask"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/message/spelling"
 )
 
 // activeMQTaskCommands returns a command for each of ActiveMQ's administrative tasks.
@@ -158,7 +159,7 @@ func (s *sockets) jmxPorts() (ports []string, err error) {
 // taskEnv connects a task to the master among the nodes of s.
 func taskEnv(s *sockets, out io.Writer) amqtask.Env {
 	return amqtask.Env{
-		Out: out, API: s.api, Escape: printable, SplitName: splitName, NameToChange: s.nameToChange,
+		Out: out, API: s.api, Escape: printable, SplitName: spelling.Split, NameToChange: s.nameToChange,
 		Jolokia: func(ctx context.Context, request, response any) error {
 			return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, http.MethodPost, "/api/jolokia", request, response) })
 		},

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/message/spelling"
 )
 
 // Management commands use the JSON API, as the web console does. A program can therefore perform
@@ -40,7 +41,7 @@ func (s *sockets) api(ctx context.Context, method string, path []string, query u
 func listAll[T any](ctx context.Context, s *sockets, resource string, search []string, key func(T) string) ([]T, error) {
 	query := url.Values{"limit": {"1000"}}
 	if len(search) > 0 {
-		_, name := splitName(search[0])
+		_, name := spelling.Split(search[0])
 		query.Set("search", name)
 	}
 	return joinPages(key, func(offset int) (page api.List[T], err error) {

@@ -155,9 +155,9 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 		return unlessStopped(ctx, fmt.Errorf("connection %d: %w", n+1, err))
 	}
 	defer c.Close()
-	durable, headers := r.durable, []frame.Header{markText, asGuest}
+	durable, headers := r.durable, []frame.Header{asGuest}
 	if durable == "true" { // ActiveMQ's consumer owns its subscription, and names it after its thread
-		durable, headers = fmt.Sprintf("consumer-%d", n+1), []frame.Header{markText}
+		durable, headers = fmt.Sprintf("consumer-%d", n+1), nil
 	}
 	prefetch := r.prefetch
 	if share > 0 && prefetch == 0 && share < 100 {
@@ -289,7 +289,7 @@ func (r *consumer) take(d *client.Delivery) error {
 	if r.bodies == nil {
 		return nil
 	}
-	if consumes := !r.browse && (r.durable != "" || !strings.HasPrefix(r.destination, "/topic/") || strings.Contains(r.destination, ",")); consumes && !hasBody(d) {
+	if consumes := !r.browse && (r.durable != "" || !strings.HasPrefix(r.destination, "/topic/") || strings.Contains(r.destination, ",")); consumes && d.Kind == client.OmittedBody {
 		return fmt.Errorf("cannot print the message %s, so it stays in its queue: it has no text or bytes body; see 'quorate message list --json', or omit --print", d.Header("message-id"))
 	}
 	return r.bodies.write(d.Body)

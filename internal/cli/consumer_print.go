@@ -5,9 +5,6 @@ import (
 	"io"
 	"strings"
 	"sync"
-
-	"github.com/quorate/quorate/client"
-	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // A bodyPrinter prints message bodies, each followed by a newline.
@@ -34,13 +31,4 @@ func (b *bodyPrinter) write(body []byte) error {
 		return fmt.Errorf("cannot print a message, so it stays in its queue: %w", err)
 	}
 	return nil
-}
-
-// markText selects STOMP's default conversion. The broker repeats the header on text messages.
-var markText = frame.Header{Name: "transformation", Value: "jms-byte"}
-
-// hasBody distinguishes text and bytes, which may be empty, from a body that the client has not received. ActiveMQ
-// omits maps, streams and objects over STOMP.
-func hasBody(d *client.Delivery) bool {
-	return d.Body != nil || d.Header("content-length") == "0" || d.Header(markText.Name) == markText.Value
 }

@@ -6,24 +6,7 @@ import (
 	"time"
 )
 
-// TestDestinations parses destinations in the notations of the various protocols.
-func TestDestinations(t *testing.T) {
-	for text, want := range map[string]string{
-		"a": "/queue/a", " a ": "/queue/a", "/queue/a": "/queue/a", "queue://a": "/queue/a", "queue/a": "/queue/a", "queue:a": "/queue/a",
-		"Queue://a": "/queue/a", "/QUEUE/a ": "/queue/a", "/queue://a": "/queue/a", "topic:a": "/topic/a", "topic/a.b": "/topic/a.b", "TOPIC://a/b": "/topic/a/b",
-		"/queue/queue/a": "/queue/queue/a", "queues": "/queue/queues", "queue.a": "/queue/queue.a", "a/b": "/queue/a/b",
-		"/queue/a,b": "/queue/a,b", "a, topic://b": "/queue/a,/topic/b", "/temp-queue/a": "/temp-queue/a", "temp-queue://a": "/temp-queue/a", "'/queue/a'": "/queue/a", `"a"`: "/queue/a", "a;b": "/queue/a;b",
-		"": "name", "/queue/": "name", "queue://": "name", "/queue/a,": "name", "/queues/a": "expected /queue/NAME", "/a": "expected /queue/NAME", "\u201ca\u201d": "typographic quotation marks", "/queue/a;/queue/b": "commas",
-	} {
-		got, err := destinations(text)
-		if !strings.HasPrefix(want, "/") {
-			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%q: got %q, %v; want an error with %q", text, got, err, want)
-			}
-		} else if err != nil || got != want {
-			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
-		}
-	}
+func TestNameOfAnotherKind(t *testing.T) {
 	if got, err := nameOf("queue", "topic://a"); err == nil {
 		t.Errorf("a topic was accepted as the queue %q", got)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/message/spelling"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/migrate"
 )
@@ -185,7 +186,7 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 		*side.b = migrate.Broker{URL: side.t.url, User: side.t.user, Password: side.t.password, TLS: side.t.tls}
 	}
 	for _, pattern := range slices.Concat(m.queues, m.exclude) {
-		if kind, name := splitName(pattern); name == "" || kind == "" && strings.Contains(name, "://") || kind != "" && kind != "queue" && kind != "topic" {
+		if kind, name := spelling.Split(pattern); name == "" || kind == "" && strings.Contains(name, "://") || kind != "" && kind != "queue" && kind != "topic" {
 			return o, usageError{fmt.Errorf("invalid pattern %q: expected a pattern such as ORDERS.> or *.EU, or topic://NEWS.> for durable subscriptions", pattern)}
 		}
 	}
@@ -209,7 +210,7 @@ func (m *migration) localClusterURL(ctx context.Context) (string, error) {
 func (m *migration) matches(destination string) bool {
 	destKind, name, _ := strings.Cut(destination, "://")
 	matches := func(pattern string) bool {
-		kind, p := splitName(pattern)
+		kind, p := spelling.Split(pattern)
 		return (kind == destKind || kind == "" && destKind == "queue") && wildcard.Match(p, name)
 	}
 	excludes := func(pattern string) bool { // also as a list, and as a literal name such as queue/orders

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/message/spelling"
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
@@ -100,7 +101,7 @@ Each row ends with the counts of all outcomes other than "acknowledged", such as
 	c.RunE = func(c *cobra.Command, args []string) error {
 		kind, pattern := "", ">"
 		if len(args) > 0 {
-			kind, pattern = splitName(args[0])
+			kind, pattern = spelling.Split(args[0])
 		}
 		return l.show(c, func() (any, func(io.Writer) error, error) {
 			list := []console.Destination{}

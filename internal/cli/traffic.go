@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/cli/home"
+	"github.com/quorate/quorate/internal/message/spelling"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
@@ -64,10 +65,11 @@ func (t *traffic) addLoginFlags(c *cobra.Command, url string) {
 
 // prepare validates the flags, sets the output, and loads the credentials.
 func (t *traffic) prepare(out io.Writer) error {
-	var err error
-	if t.destination, err = destinations(t.destination); err != nil {
-		return err
+	path, err := spelling.Path(t.destination)
+	if err != nil {
+		return usagef("--destination %q: %v", t.destination, err)
 	}
+	t.destination = path
 	if t.threads < 1 || t.threads > 10_000 {
 		return usagef("--threads %d: must be between 1 and 10000", t.threads)
 	}

@@ -62,8 +62,9 @@ func reportWait(ctx context.Context, format string, args ...any) {
 // connectionIDPrefix is the prefix of the ids of all connections that this package opens.
 const connectionIDPrefix = "ID:quorate-migrate-"
 
-// dialTimeout limits the time to connect to one address and log in.
-const dialTimeout = 5 * time.Second
+// dialTimeout limits the time to connect to one address and log in. It must exceed the five seconds for which Quorate
+// can delay the refusal of a password.
+const dialTimeout = 10 * time.Second
 
 // connect logs in at the first address that accepts the connection. For a failover: URL it retries
 // according to the URL's options. It does not retry after the broker has refused the login.

@@ -306,14 +306,16 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// TestDeletedQueue checks that Delete removes a drill queue.
+// deleting makes Unsubscribe delete a drill queue.
+var deleting = []client.Header{{Name: frame.HeaderDelete, Value: "true"}}
+
 func TestDeletedQueue(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const queue = "/queue/" + frame.DrillQueues + "x"
 		u.send(queue, "a")
-		s := u.subscribe(client.Spec{Destination: queue})
+		s := u.subscribe(client.Spec{Destination: queue, Headers: deleting})
 		u.must(u.receive(s, "a")[0].Ack(u.ctx))
-		u.must(s.Delete(u.ctx))
+		u.must(s.Unsubscribe(u.ctx))
 		for _, d := range h.Broker.Destinations() {
 			if "/queue/"+d.Destination.Name == queue {
 				t.Errorf("%s still exists", queue)
@@ -330,7 +332,7 @@ func TestHeadersAreTheSameWithBothProtocols(t *testing.T) {
 			m := &client.Message{Destination: "/topic/t", Persistent: true, Text: text, Body: []byte("a\u00e9\U0001f600"), Headers: []client.Header{
 				{Name: "priority", Value: "7"}, {Name: "expires", Value: "99999999999999"}, {Name: "correlation-id", Value: "c"},
 				{Name: "type", Value: "T"}, {Name: "JMSXGroupID", Value: "g"}, {Name: "JMSXGroupSeq", Value: "3"},
-				{Name: "reply-to", Value: "/topic/answers"}, {Name: "colour", Value: "r\u00f6d: yes"}, {Name: "ack", Value: "forged"},
+				{Name: "reply-to", Value: "/topic/answers"}, {Name: "colour", Value: "r\u00f6d: yes"}, {Name: "ack", Value: "forged"}, {Name: "transaction", Value: "forged"},
 			}}
 			var got []string
 			var subs []*client.Subscription
@@ -373,8 +375,8 @@ func TestDeleteKeepsOtherQueues(t *testing.T) {
 		u.send("/queue/q,"+drill, "a")
 		for _, name := range []string{"/queue/q", drill + ",/queue/q", "/queue/" + frame.DrillQueues + ">"} {
 			var refused *client.ServerError
-			if err := u.subscribe(client.Spec{Destination: name}).Delete(u.ctx); !errors.As(err, &refused) {
-				t.Errorf("Delete of %s returns %v", name, err)
+			if err := u.subscribe(client.Spec{Destination: name, Headers: deleting}).Unsubscribe(u.ctx); !errors.As(err, &refused) {
+				t.Errorf("deleting %s returns %v", name, err)
 			}
 		}
 		for _, name := range []string{"/queue/q", drill} {

@@ -165,7 +165,7 @@ func (c *Canary) tryDeleteQueue(ctx context.Context) error {
 		return err
 	}
 	defer k.Close()
-	sub, err := k.Subscribe(ctx, client.Spec{Destination: c.opts.Destination})
+	sub, err := k.Subscribe(ctx, client.Spec{Destination: c.opts.Destination, Headers: []client.Header{{Name: frame.HeaderDelete, Value: "true"}}})
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (c *Canary) tryDeleteQueue(ctx context.Context) error {
 		d, err := sub.Receive(quiet)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) {
-			return sub.Delete(ctx)
+			return sub.Unsubscribe(ctx)
 		}
 		if err != nil {
 			return err

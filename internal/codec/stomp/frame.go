@@ -129,6 +129,35 @@ func command(b []byte) string {
 	return string(b)
 }
 
+// IsStandardHeader reports whether a SEND header has a defined meaning or may be set only by the
+// broker. All other headers become message properties.
+func IsStandardHeader(name string) bool {
+	switch name {
+	case "destination", "content-length", "receipt", "transaction", "persistent", "priority", "expires",
+		"correlation-id", "reply-to", "type", "timestamp", "JMSXGroupID", "JMSXGroupSeq",
+		"JMSDeliveryMode", "JMSPriority", "JMSExpiration", "JMSCorrelationID", "JMSReplyTo", "JMSType", "JMSTimestamp", "JMSRedelivered",
+		// A client cannot forge these.
+		"message-id", "redelivered", "subscription", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "ack",
+		HeaderProducer, HeaderSequence, HeaderFormat:
+		return true
+	}
+	return false
+}
+
+// If the SUBSCRIBE header HeaderFormat is true, each MESSAGE has that header with the JMS type of its body, which STOMP's
+// own headers do not always show. A SEND with the value FormatMap is refused unless its text can be converted to a map.
+const (
+	HeaderFormat = "quorate-format"
+
+	FormatNone    = "none"
+	FormatText    = "text"
+	FormatBytes   = "bytes"
+	FormatMap     = "map"
+	FormatStream  = "stream"
+	FormatObject  = "object"
+	FormatOmitted = "omitted" // the content is not in the frame
+)
+
 // SEND headers that let the broker detect messages that a client resends after a failover.
 // HeaderProducer is a producer name that is never reused. HeaderSequence is the message's sequence
 // number, which starts at 1 and increases. A producer may have at most 2,000 unconfirmed messages.

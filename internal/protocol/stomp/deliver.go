@@ -156,12 +156,34 @@ func becomesHeader(m *message.Message, original message.Destination, p message.P
 		_, replaced := m.Property(frame.HeaderDuplicate)
 		return !replaced
 	}
-	return p.Name != "" && name != message.BrokerPath && !isStandardHeader(name)
+	return p.Name != "" && name != message.BrokerPath && !frame.IsStandardHeader(name)
 }
 
 // isBytes reports whether m is delivered as a bytes message. That includes a serialized object.
 func isBytes(m *message.Message) bool {
 	return m.Format == message.Bytes || m.Encoding != message.Canonical && len(m.Body) > 0
+}
+
+// formatOf returns the value of frame.HeaderFormat for a stored message that is delivered as m.
+func formatOf(stored, m *message.Message) string {
+	transformation, _ := m.Property("transformation")
+	text, _ := transformation.(string)
+	converted := m.Format == message.Text && stored.Format != message.Text
+	switch {
+	case converted && strings.HasPrefix(text, "jms-map-"):
+		return frame.FormatMap
+	case converted && strings.HasPrefix(text, "jms-stream-"):
+		return frame.FormatStream
+	case m.Format == message.Object:
+		return frame.FormatObject
+	case isBytes(m):
+		return frame.FormatBytes
+	case m.Format == message.Text:
+		return frame.FormatText
+	case omitsBody(m):
+		return frame.FormatOmitted
+	}
+	return frame.FormatNone
 }
 
 // omitsBody reports whether m is a blob message, whose content is not in the body of its frame.

@@ -44,3 +44,15 @@ func (s *session) transformSent(m *message.Message, transformation string) (*mes
 	m.Body, m.Format, m.Encoding = body, message.Map, message.OpenWire
 	return m, nil
 }
+
+// checkIsMap returns an error unless transformSent has made m a map message.
+func checkIsMap(m *message.Message) error {
+	if m.Format == message.Map {
+		return nil
+	}
+	why, failed := m.Property("transformation-error")
+	if !failed {
+		why = "it needs a text with the transformation jms-map-json or jms-map-xml"
+	}
+	return protocolErrorf(badHeader, "The body cannot be converted to a map: %v.", why)
+}

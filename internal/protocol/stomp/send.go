@@ -27,8 +27,12 @@ func (s *session) send(f *frame.Frame) error {
 	r := s.receiptFor(f, false)
 	p.NoReply, p.DefaultMode = r == nil, !choosesMode(f)
 	transformation := strings.Clone(f.Value("transformation")) // the next read may reuse f
+	mustBeMap := f.Value(frame.HeaderFormat) == frame.FormatMap
 	s.Turns.Blocking(&s.requests, func() {
-		if m, err = s.transformSent(m, transformation); err == nil {
+		if m, err = s.transformSent(m, transformation); err == nil && mustBeMap {
+			err = checkIsMap(m)
+		}
+		if err == nil {
 			err = s.bc.SendFrom(p, m, t.brokerTx(), s.doneFunc(r))
 		}
 	})
@@ -51,21 +55,6 @@ func choosesMode(f *frame.Frame) bool {
 // has ended. Such a message has no recipient, so it does not fail its transaction.
 func requesterLeft(to message.Destination, err error) bool {
 	return to.Kind.IsTemp() && !to.Composite() && broker.KindOf(err) == broker.KindInvalidDestination
-}
-
-// isStandardHeader reports whether a SEND header has a defined meaning or may be set only by the
-// broker. All other headers become message properties.
-func isStandardHeader(name string) bool {
-	switch name {
-	case "destination", "content-length", "receipt", "transaction", "persistent", "priority", "expires",
-		"correlation-id", "reply-to", "type", "timestamp", "JMSXGroupID", "JMSXGroupSeq",
-		"JMSDeliveryMode", "JMSPriority", "JMSExpiration", "JMSCorrelationID", "JMSReplyTo", "JMSType", "JMSTimestamp", "JMSRedelivered",
-		// A client cannot forge these.
-		"message-id", "redelivered", "subscription", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "ack",
-		frame.HeaderProducer, frame.HeaderSequence:
-		return true
-	}
-	return false
 }
 
 // message converts a SEND frame to a broker message.
@@ -111,7 +100,7 @@ func (s *session) message(f *frame.Frame) (*message.Message, error) {
 // does a reply-to that is not a destination name, which consumers then receive unchanged.
 // Only bridges set the broker path.
 func isProperty(h frame.Header) bool {
-	return !isStandardHeader(h.Name) && h.Name != message.BrokerPath || h.Name == "reply-to" && !isDestination(h.Value)
+	return !frame.IsStandardHeader(h.Name) && h.Name != message.BrokerPath || h.Name == "reply-to" && !isDestination(h.Value)
 }
 
 func addProperties(m *message.Message, f *frame.Frame) {

@@ -34,6 +34,7 @@ type subscription struct {
 	destination    message.Destination
 	durable        string // name of the durable subscription, if any
 	transformation string // the transformation header of SUBSCRIBE, which selects the text form of map messages
+	namesFormat    bool   // see frame.HeaderFormat
 	receipt        *reply // the reply to SUBSCRIBE, which precedes all messages; may be nil
 	source         broker.Subscription
 	calls          sync.Mutex            // serializes Ack, Settle and Close, which the broker does not allow concurrently
@@ -105,6 +106,7 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 		return nil, spec, protocolErrorf(missingHeader, "A SUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
 	}
 	sub := &subscription{id: id, hasID: hasID, key: strings.TrimSpace(id), destination: d, transformation: f.Value("transformation")}
+	sub.namesFormat = f.Value(frame.HeaderFormat) == "true"
 	if sub.mode, err = parseAckMode(f); err != nil {
 		return nil, spec, err
 	}

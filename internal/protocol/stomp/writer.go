@@ -77,7 +77,8 @@ func (w *writer) deliver(it *item) error {
 	}
 	d := it.delivery
 	var memory *budget.Hold
-	if stored := d.Message; !d.End {
+	stored := d.Message
+	if !d.End {
 		converted, h, err := formFor(it.sub.transformation).For(s, stored)
 		if err != nil {
 			return err
@@ -90,6 +91,9 @@ func (w *writer) deliver(it *item) error {
 	}
 	s.Leased = true
 	s.Buf = s.appendMessage(s.Buf, it.sub, d)
+	if it.sub.namesFormat && !d.End {
+		s.Buf = s.version.AppendHeader(s.Buf, frame.HeaderFormat, formatOf(stored, d.Message))
+	}
 	if _, inParts := s.conn.(duplex.PartsWriter); s.opt.FrameByFrame && !inParts {
 		s.Buf = frame.Close(s.Buf, deliveredBody(d))
 	} else {
