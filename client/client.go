@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/tcp"
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/client/endpoint"
 )
 
 // ErrClosed is returned after Close, or after the last reconnect attempt has failed.
@@ -105,7 +106,7 @@ func (o Options) withDefaults() Options {
 
 // A Client is a connection to a broker that follows the master across failovers.
 type Client struct {
-	target   Target
+	target   endpoint.Target
 	opt      Options
 	dialer   tcp.Dialer
 	tls      map[string]*tls.Config // by address; the values are nil without TLS
@@ -137,11 +138,44 @@ type Client struct {
 	}
 }
 
-// Dial connects to a broker and logs in. It retries as the URL specifies (see [ParseURL]) and
-// returns once it is connected. If the broker refuses the login, Dial returns a [*ServerError]
-// without retrying.
+// Dial connects to a broker and logs in. It retries as the URL specifies, and returns once it is
+// connected. If the broker refuses the login, Dial returns a [*ServerError] without retrying.
+//
+// The URL has the syntax of ActiveMQ's clients. The scheme selects the protocol:
+//
+//	tcp://host:61616        OpenWire (also nio://)
+//	ssl://host:61617        OpenWire over TLS (also nio+ssl://)
+//	stomp://host:61613      STOMP
+//	stomp+ssl://host:61614  STOMP over TLS
+//
+// A tcp:// address without a port, or with port 61613, selects STOMP.
+//
+// With a plain address, the client does not reconnect. To enable reconnecting, list one or more
+// addresses in a failover URL:
+//
+//	failover:(tcp://h1:61616,tcp://h2:61616)?option=value&option=value
+//
+// The options are randomize, initialReconnectDelay, maxReconnectDelay, useExponentialBackOff,
+// reconnectDelayExponent (or backOffMultiplier), maxReconnectAttempts, startupMaxReconnectAttempts
+// and timeout. Times are in milliseconds.
+//
+// The following options go on an address, or on the failover URL with the prefix "nested.":
+//
+//	wireFormat.maxInactivityDuration  OpenWire inactivity timeout
+//	socket.trustStore                 file with the broker's or its CA's certificate: PEM, PKCS #12 or JKS
+//	socket.trustStorePassword         password of a trust store that is not PEM
+//	socket.keyStore                   file with the client's key and certificate
+//	socket.keyStorePassword           password of a key store that is not PEM
+//	socket.enabledProtocols           TLS versions, such as TLSv1.3
+//	socket.enabledCipherSuites        cipher suites, by their Java names
+//	socket.verifyHostName             false accepts a certificate for another host
+//
+// A socket option on an address applies to that address. An address without a key store or trust
+// store uses the last one in the list.
+//
+// Options that only tune ActiveMQ's Java client are accepted and ignored.
 func Dial(ctx context.Context, url string, o Options) (*Client, error) {
-	t, err := ParseURL(url)
+	t, err := endpoint.ParseURL(url)
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +186,7 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	c := &Client{target: t, opt: o, dialer: tcp.Dialer{Timeout: o.DialTimeout}, window: make(chan struct{}, o.Window), ended: make(chan struct{})}
 	c.tls = map[string]*tls.Config{}
 	for _, address := range t.Addresses {
-		if c.tls[address], err = tlsConfig(&t, address, &o); err != nil {
+		if c.tls[address], err = t.TLSConfig(address, o.TLS); err != nil {
 			return nil, err
 		}
 	}
@@ -192,7 +226,7 @@ func (c *Client) run(ctx context.Context, cancelled <-chan struct{}, l *connecti
 		if l.progressed.Load() {
 			delay = c.target.InitialDelay
 		} else if timing.Sleep(ctx, delay) == nil { // back off if the broker accepts the login and then closes the connection
-			delay = c.target.nextDelay(delay)
+			delay = c.target.NextDelay(delay)
 		}
 		if ctx.Err() != nil {
 			c.shutDown(ErrClosed)

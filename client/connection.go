@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/tcp"
+	"github.com/quorate/quorate/internal/client/endpoint"
 )
 
 // A connection is one logged-in network connection to a broker.
@@ -60,7 +61,7 @@ func (c *Client) dial(ctx context.Context, address string, loginTimeout time.Dur
 	}
 	handshake, cancel := context.WithTimeout(ctx, c.opt.DialTimeout)
 	defer cancel()
-	if conn, err = startTLS(handshake, conn, c.tls[address], address); err != nil {
+	if conn, err = endpoint.StartTLS(handshake, conn, c.tls[address], address); err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	ctx, cancel = context.WithTimeoutCause(ctx, loginTimeout, fmt.Errorf("%w within %v", errSlowLogin, loginTimeout))

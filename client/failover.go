@@ -64,7 +64,7 @@ func (s *search) run(ctx context.Context, rounds int) (last error) {
 	for round := 0; rounds < 0 || round < rounds; round++ {
 		if round > 0 {
 			s.wait(ctx, time.After(delay), final)
-			delay = s.c.target.nextDelay(delay)
+			delay = s.c.target.NextDelay(delay)
 		}
 		if !over() && !final() {
 			s.round(ctx, rounds >= 0)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/client/endpoint"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
@@ -23,7 +24,7 @@ import (
 // duplicates.
 type openwire struct {
 	opt       *Options
-	target    *Target
+	target    *endpoint.Target
 	reconnect atomic.Bool // an earlier connection has logged in
 
 	connection           *wire.ConnectionID
@@ -79,7 +80,7 @@ type cachedDestination struct {
 
 const sessionID = 1
 
-func newOpenwire(o *Options, t *Target) *openwire {
+func newOpenwire(o *Options, t *endpoint.Target) *openwire {
 	id := "ID:quorate-" + rand.Text()
 	return &openwire{opt: o, target: t, connection: &wire.ConnectionID{Value: id}, session: &wire.SessionID{ConnectionID: id, Value: sessionID},
 		producer:   &wire.ProducerID{ConnectionID: id, SessionID: sessionID, Value: 1},

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/quorate/quorate/internal/client/endpoint"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -29,7 +30,7 @@ func TestPropertiesDoNotPassForHeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := newOpenwire(&Options{}, &Target{})
+		p := newOpenwire(&Options{}, &endpoint.Target{})
 		codec := &openwireCodec{conn: &connection{c: &Client{}}, protocol: p}
 		in, err := codec.dispatched(&wire.MessageDispatch{ConsumerID: &wire.ConsumerID{},
 			Message: &wire.Message{Kind: c.kind, MessageID: &wire.MessageID{ProducerID: p.producer}, Properties: encoded}})
@@ -47,7 +48,7 @@ func TestCompressedContentLength(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newOpenwire(&Options{}, &Target{})
+	p := newOpenwire(&Options{}, &endpoint.Target{})
 	for want, content := range map[string][]byte{"500": compressed, "5": compressed[:5]} {
 		m := &wire.Message{Kind: wire.TypeBytesMessage, MessageID: &wire.MessageID{ProducerID: p.producer}, Compressed: true, Content: content}
 		kind, content := body(m)
@@ -59,7 +60,7 @@ func TestCompressedContentLength(t *testing.T) {
 }
 
 func TestForwardedPropertyChangesNoField(t *testing.T) {
-	p := newOpenwire(&Options{}, &Target{})
+	p := newOpenwire(&Options{}, &endpoint.Target{})
 	want := wire.Message{MessageID: &wire.MessageID{ProducerID: p.producer}, Priority: 4, CorrelationID: "c", JMSType: "t", GroupID: "g",
 		ReplyTo: &wire.Destination{Kind: wire.TypeQueue, Name: "r"}}
 	for _, name := range []string{"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq", "JMSXGroupID", "correlation-id", "type", "reply-to"} {

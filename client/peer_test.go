@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/client/endpoint"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
@@ -112,7 +113,7 @@ func (o *tally) wait(n int) string {
 // delay must be well below the inactivity timeout.
 func TestInitialDelay(t *testing.T) {
 	o := Options{}.withDefaults()
-	if offer := newOpenwire(&o, &Target{}).offer(); offer.MaxInactivityDurationInitialDelay > offer.MaxInactivityDuration/3 {
+	if offer := newOpenwire(&o, &endpoint.Target{}).offer(); offer.MaxInactivityDurationInitialDelay > offer.MaxInactivityDuration/3 {
 		t.Errorf("the initial delay is %d ms, want at most a third of the timeout of %d ms", offer.MaxInactivityDurationInitialDelay, offer.MaxInactivityDuration)
 	}
 }

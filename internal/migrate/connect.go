@@ -9,22 +9,22 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 // A Broker holds the address of a broker and the credentials for it.
 type Broker struct {
-	URL            string // an OpenWire URL in the syntax of client.ParseURL
+	URL            string // an OpenWire URL in the syntax of endpoint.ParseURL
 	User, Password string
 	TLS            *tls.Config // for ssl:// addresses; nil trusts the CAs of the system
 }
 
 // parseURL parses the URL and checks that it is an OpenWire URL.
-func (b *Broker) parseURL() (client.Target, error) {
-	t, err := client.ParseURL(b.URL)
+func (b *Broker) parseURL() (endpoint.Target, error) {
+	t, err := endpoint.ParseURL(b.URL)
 	if err == nil && !t.OpenWire {
 		err = fmt.Errorf("broker URL %q is not an OpenWire URL: use tcp://host:61616 or ssl://host:61617", b.URL)
 	}
@@ -119,7 +119,7 @@ const clientIDTimeout = 35 * time.Second
 // errInUse means that another connection is using a client id.
 var errInUse = errors.New("its client id is in use")
 
-func (b *Broker) dialAny(ctx context.Context, t *client.Target, o peer.Options) (*connection, error) {
+func (b *Broker) dialAny(ctx context.Context, t *endpoint.Target, o peer.Options) (*connection, error) {
 	var errs []error
 	for _, address := range t.Addresses {
 		conn, err := b.dial(ctx, t, address, o)
@@ -135,10 +135,10 @@ func (b *Broker) dialAny(ctx context.Context, t *client.Target, o peer.Options) 
 	return nil, errors.Join(errs...)
 }
 
-func (b *Broker) dial(ctx context.Context, t *client.Target, address string, o peer.Options) (*connection, error) {
+func (b *Broker) dial(ctx context.Context, t *endpoint.Target, address string, o peer.Options) (*connection, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	socket, err := client.Connect(ctx, t, address, b.TLS)
+	socket, err := endpoint.Connect(ctx, t, address, b.TLS)
 	if err != nil {
 		return nil, err
 	}

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/protocol/bridge"
@@ -166,7 +166,7 @@ func bridgeTerms(c *config.Network) *bridge.Terms {
 
 func remoteBrokers(c *config.Network, log *slog.Logger) (all []bridge.Far) {
 	for _, b := range c.Brokers {
-		far := bridge.Far{URL: b.URL, Target: client.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: inactivityOption(b.Inactivity), Stores: c.Stores}}
+		far := bridge.Far{URL: b.URL, Target: endpoint.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: inactivityOption(b.Inactivity), Stores: c.Stores}}
 		far.Target.Stores.AnyHost, far.Target.Stores.Enabled, far.Target.Stores.Logger = b.AnyHost, b.Enabled, log
 		all = append(all, far)
 	}

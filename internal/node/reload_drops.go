@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/protocol/bridge"
@@ -71,7 +71,7 @@ func (r *dropSettings) connectors() (all []bridge.Connector) {
 	for _, route := range r.Connectors {
 		c := bridge.Connector{Terms: &route.Terms}
 		for _, addresses := range route.Brokers {
-			c.Brokers = append(c.Brokers, bridge.Far{Target: client.Target{Addresses: addresses}})
+			c.Brokers = append(c.Brokers, bridge.Far{Target: endpoint.Target{Addresses: addresses}})
 		}
 		all = append(all, c)
 	}

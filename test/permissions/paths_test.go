@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	ow "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -220,7 +220,7 @@ func byBridge(f *fixture, o operation) func() {
 		terms.Duplex, terms.Static = true, []message.Destination{queue("shop.stock")}
 	}
 	address := f.listen("openwire")
-	network.Connect(terms, []bridge.Far{{URL: "tcp://" + address, Target: client.Target{Addresses: []string{address}, OpenWire: true}}})
+	network.Connect(terms, []bridge.Far{{URL: "tcp://" + address, Target: endpoint.Target{Addresses: []string{address}, OpenWire: true}}})
 	f.await("the bridge", func() bool {
 		s := network.Bridges()[0]
 		return s.Connected || s.Trouble != "" && s.Trouble != "connecting for the first time"

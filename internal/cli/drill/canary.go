@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
@@ -48,7 +49,7 @@ func StartCanary(ctx context.Context, opts Options) (*Canary, error) {
 	c := &Canary{opts: opts, tally: newTally()}
 	dialling, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
 	defer cancel()
-	target, err := client.ParseURL(opts.URL)
+	target, err := endpoint.ParseURL(opts.URL)
 	if err != nil {
 		return nil, err
 	}

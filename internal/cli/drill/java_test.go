@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -34,7 +34,7 @@ func TestCanaryHasTheTimeoutsOfJava(t *testing.T) {
 			if err != nil || timeout != c.want {
 				t.Fatalf("the timeout is %v, %v; want %v", timeout, err, c.want)
 			}
-			target, err := client.ParseURL(o.URL)
+			target, err := endpoint.ParseURL(o.URL)
 			if err != nil || max(target.Inactivity, 0) != c.want || target.MaxDelay != c.delays {
 				t.Errorf("%s means %+v, %v", o.URL, target, err)
 			}

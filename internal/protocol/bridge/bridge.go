@@ -35,10 +35,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -175,7 +175,7 @@ func (n *Network) Bridges() []State {
 // cluster.
 type Far struct {
 	URL    string // for display
-	Target client.Target
+	Target endpoint.Target
 
 	dial func(ctx context.Context, address string) (net.Conn, error) // replaces the network in tests
 }
@@ -184,7 +184,7 @@ func (f *Far) connect(ctx context.Context, address string) (net.Conn, error) {
 	if f.dial != nil {
 		return f.dial(ctx, address)
 	}
-	return client.Connect(ctx, &f.Target, address, nil)
+	return endpoint.Connect(ctx, &f.Target, address, nil)
 }
 
 // A State is the status of a bridge, as shown to operators.

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/client/endpoint"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
@@ -130,7 +131,7 @@ func connector(to *testBroker, change ...func(*Terms)) Connector {
 	for _, f := range change {
 		f(terms)
 	}
-	return Connector{terms, []Far{{URL: "tcp://" + to.address, Target: client.Target{Addresses: []string{to.address}, OpenWire: true}}}}
+	return Connector{terms, []Far{{URL: "tcp://" + to.address, Target: endpoint.Target{Addresses: []string{to.address}, OpenWire: true}}}}
 }
 
 func duplex(t *Terms) { t.Duplex = true }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/client/endpoint"
 )
 
 // A duplex connector is changed, removed and added again while both directions carry messages.
@@ -18,7 +19,7 @@ func TestUpdateWithMessagesInFlight(t *testing.T) {
 				near.network.Update([]Connector{{
 					Terms: &Terms{Name: "NC", Duplex: true, MessageTTL: 1, ConsumerTTL: 1, Prefetch: prefetch, Conduit: conduit, OnceTopics: true,
 						InitialDelay: time.Millisecond, MaxDelay: 50 * time.Millisecond, BackOff: 2},
-					Brokers: []Far{{Target: client.Target{Addresses: []string{far.address}, OpenWire: true}}},
+					Brokers: []Far{{Target: endpoint.Target{Addresses: []string{far.address}, OpenWire: true}}},
 				}})
 			}
 			type path struct {

@@ -1,4 +1,6 @@
-package client
+// Package endpoint parses broker URLs and opens the connections to their addresses, with TLS. The Go client
+// uses it, and so do the parts of the broker that speak OpenWire themselves.
+package endpoint
 
 import (
 	"cmp"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/brokerurl"
+	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
 // A Target is a parsed broker URL: the addresses, the protocol, and the reconnect settings.
@@ -30,13 +33,13 @@ type Target struct {
 	// Timeout, if not 0, makes sends fail once the client has been disconnected for that long.
 	Timeout time.Duration
 	// Inactivity is how long an OpenWire connection may be silent before it is closed. A negative
-	// value means no limit. Zero derives the limit from Options.HeartBeat.
+	// value means no limit. Zero derives the limit from the heart-beats of the client.
 	Inactivity time.Duration
 	// Stores holds the TLS key store and trust store that the URL names. If the addresses of a
 	// failover URL have different options, each address uses its own.
-	Stores TLSSettings
+	Stores sslcontext.Client
 
-	ownStores map[string]TLSSettings // by address, if they differ from Stores
+	ownStores map[string]sslcontext.Client // by address, if they differ from Stores
 }
 
 // Order returns the addresses in the order for one round of connection attempts.
@@ -48,8 +51,8 @@ func (t *Target) Order() []string {
 	return all
 }
 
-// nextDelay returns the reconnect delay that follows d.
-func (t *Target) nextDelay(d time.Duration) time.Duration {
+// NextDelay returns the reconnect delay that follows d.
+func (t *Target) NextDelay(d time.Duration) time.Duration {
 	return min(time.Duration(float64(d)*t.Multiplier), t.MaxDelay)
 }
 
@@ -64,40 +67,7 @@ var schemes = map[string]scheme{
 	"stomp+ssl": {secure: true, port: "61614"}, "ssl": {openWire: true, secure: true, port: "61617"}, "nio+ssl": {openWire: true, secure: true, port: "61617"},
 }
 
-// ParseURL parses a broker URL in the syntax of ActiveMQ's clients. The scheme selects the
-// protocol:
-//
-//	tcp://host:61616        OpenWire (also nio://)
-//	ssl://host:61617        OpenWire over TLS (also nio+ssl://)
-//	stomp://host:61613      STOMP
-//	stomp+ssl://host:61614  STOMP over TLS
-//
-// A tcp:// address without a port, or with port 61613, selects STOMP.
-//
-// With a plain address, the client does not reconnect. To enable reconnecting, list one or more
-// addresses in a failover URL:
-//
-//	failover:(tcp://h1:61616,tcp://h2:61616)?option=value&option=value
-//
-// The options are randomize, initialReconnectDelay, maxReconnectDelay, useExponentialBackOff,
-// reconnectDelayExponent (or backOffMultiplier), maxReconnectAttempts, startupMaxReconnectAttempts
-// and timeout. Times are in milliseconds.
-//
-// The following options go on an address, or on the failover URL with the prefix "nested.":
-//
-//	wireFormat.maxInactivityDuration  OpenWire inactivity timeout
-//	socket.trustStore                 file with the broker's or its CA's certificate: PEM, PKCS #12 or JKS
-//	socket.trustStorePassword         password of a trust store that is not PEM
-//	socket.keyStore                   file with the client's key and certificate
-//	socket.keyStorePassword           password of a key store that is not PEM
-//	socket.enabledProtocols           TLS versions, such as TLSv1.3
-//	socket.enabledCipherSuites        cipher suites, by their Java names
-//	socket.verifyHostName             false accepts a certificate for another host
-//
-// A socket option on an address applies to that address. An address without a key store or trust
-// store uses the last one in the list.
-//
-// Options that only tune ActiveMQ's Java client are accepted and ignored.
+// ParseURL parses a broker URL. The comment of client.Dial describes the syntax.
 func ParseURL(s string) (Target, error) {
 	t := Target{Randomize: true, InitialDelay: 10 * time.Millisecond, MaxDelay: 500 * time.Millisecond,
 		Multiplier: 2, MaxAttempts: -1, StartupAttempts: -1}
@@ -130,7 +100,7 @@ func ParseURL(s string) (Target, error) {
 // separateStores records the TLS options of each address of a failover URL.
 func (t *Target) separateStores(addresses []string, query string) error {
 	for i, address := range addresses {
-		one := Target{Stores: TLSSettings{TrustStore: t.Stores.TrustStore, KeyStore: t.Stores.KeyStore}}
+		one := Target{Stores: sslcontext.Client{TrustStore: t.Stores.TrustStore, KeyStore: t.Stores.KeyStore}}
 		if err := cmp.Or(one.add(address, "…"), one.setOptions(query)); err != nil {
 			return err
 		}
@@ -138,7 +108,7 @@ func (t *Target) separateStores(addresses []string, query string) error {
 			continue
 		}
 		if t.ownStores == nil {
-			t.ownStores = map[string]TLSSettings{}
+			t.ownStores = map[string]sslcontext.Client{}
 		}
 		t.ownStores[t.Addresses[i]] = one.Stores
 	}
@@ -146,7 +116,7 @@ func (t *Target) separateStores(addresses []string, query string) error {
 }
 
 // storesOf returns the TLS options of an address.
-func (t *Target) storesOf(address string) *TLSSettings {
+func (t *Target) storesOf(address string) *sslcontext.Client {
 	if own, ok := t.ownStores[address]; ok {
 		return &own
 	}
@@ -214,13 +184,13 @@ func redact(s string) string {
 }
 
 // tlsOptions are the TLS options of an address.
-var tlsOptions = map[string]func(*TLSSettings) *string{
-	"socket.trustStore":          func(c *TLSSettings) *string { return &c.TrustStore.Path },
-	"socket.trustStorePassword":  func(c *TLSSettings) *string { return &c.TrustStore.Password },
-	"socket.keyStore":            func(c *TLSSettings) *string { return &c.KeyStore.Path },
-	"socket.keyStorePassword":    func(c *TLSSettings) *string { return &c.KeyStore.Password },
-	"socket.enabledProtocols":    func(c *TLSSettings) *string { return &c.Enabled.Protocols },
-	"socket.enabledCipherSuites": func(c *TLSSettings) *string { return &c.Enabled.Ciphers },
+var tlsOptions = map[string]func(*sslcontext.Client) *string{
+	"socket.trustStore":          func(c *sslcontext.Client) *string { return &c.TrustStore.Path },
+	"socket.trustStorePassword":  func(c *sslcontext.Client) *string { return &c.TrustStore.Password },
+	"socket.keyStore":            func(c *sslcontext.Client) *string { return &c.KeyStore.Path },
+	"socket.keyStorePassword":    func(c *sslcontext.Client) *string { return &c.KeyStore.Password },
+	"socket.enabledProtocols":    func(c *sslcontext.Client) *string { return &c.Enabled.Protocols },
+	"socket.enabledCipherSuites": func(c *sslcontext.Client) *string { return &c.Enabled.Ciphers },
 	"socket.verifyHostName":      nil,
 }
 

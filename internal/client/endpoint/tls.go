@@ -1,4 +1,4 @@
-package client
+package endpoint
 
 import (
 	"context"
@@ -11,14 +11,15 @@ import (
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
-// tlsConfig returns the TLS configuration for an address, or nil if the target does not use TLS.
-func tlsConfig(t *Target, address string, o *Options) (*tls.Config, error) {
+// TLSConfig returns the TLS configuration for an address, or nil if the target does not use TLS. It applies the URL's
+// options to a copy of base, which may be nil.
+func (t *Target) TLSConfig(address string, base *tls.Config) (*tls.Config, error) {
 	if !t.Secure {
 		return nil, nil
 	}
 	cfg := &tls.Config{}
-	if o.TLS != nil {
-		cfg = o.TLS.Clone()
+	if base != nil {
+		cfg = base.Clone()
 	}
 	cfg.DynamicRecordSizingDisabled = true
 	return cfg, t.storesOf(address).Apply(cfg)
@@ -29,9 +30,9 @@ var sharedDialer tcp.Dialer
 
 // Connect opens a raw connection to address, one of the addresses of t, with TLS if t.Secure is
 // set. It is for programs that implement the protocol themselves. base has the same meaning as
-// Options.TLS. The key store and trust store files are read on every call.
+// in TLSConfig. The key store and trust store files are read on every call.
 func Connect(ctx context.Context, t *Target, address string, base *tls.Config) (net.Conn, error) {
-	cfg, err := tlsConfig(t, address, &Options{TLS: base})
+	cfg, err := t.TLSConfig(address, base)
 	if err != nil {
 		return nil, err
 	}
@@ -42,12 +43,12 @@ func Connect(ctx context.Context, t *Target, address string, base *tls.Config) (
 	if err != nil {
 		return nil, err
 	}
-	return startTLS(ctx, conn, cfg, address)
+	return StartTLS(ctx, conn, cfg, address)
 }
 
-// startTLS runs the TLS handshake on conn, unless cfg is nil. It closes conn if the handshake
+// StartTLS runs the TLS handshake on conn, unless cfg is nil. It closes conn if the handshake
 // fails.
-func startTLS(ctx context.Context, conn net.Conn, cfg *tls.Config, address string) (net.Conn, error) {
+func StartTLS(ctx context.Context, conn net.Conn, cfg *tls.Config, address string) (net.Conn, error) {
 	if cfg == nil {
 		return conn, nil
 	}
