@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,8 +16,10 @@ const modulePath = "github.com/quorate/quorate"
 // releasedGoExample is the SHA-256 of the Go example in the manual of release 0.4.
 const releasedGoExample = "f30083f73cc82c0aabdd0d1d02d2e885a57d9a2097387dd10aa49d0b873688c1"
 
-// brokerModules are libraries of the broker, on which an application must not come to depend.
-var brokerModules = []string{"github.com/cockroachdb/pebble", "go.etcd.io/raft"}
+// clientModules are the only libraries that the client may bring into an application's go.sum. They serve key stores and
+// their tests.
+var clientModules = []string{"github.com/Microsoft/go-winio", "github.com/pavlo-v-chernykh/keystore-go/v4", "github.com/stretchr/testify",
+	"go.yaml.in/yaml/v3", "golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text", "software.sslmate.com/src/go-pkcs12"}
 
 // buildGoExample builds the Go example as an application would, in a module of its own outside the
 // checkout. It returns the path of the program.
@@ -48,8 +51,8 @@ func buildGoExample(t *testing.T) string {
 	}
 
 	sums := string(must(os.ReadFile(filepath.Join(dir, "go.sum"))))
-	for _, module := range brokerModules {
-		if strings.Contains(sums, module) {
+	for line := range strings.Lines(sums) {
+		if module, _, _ := strings.Cut(line, " "); !slices.Contains(clientModules, module) {
 			t.Errorf("an application's go.sum lists %s: package client, a package that it imports, or a test of one of them depends on that module", module)
 		}
 	}

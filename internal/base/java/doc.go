@@ -1,3 +1,3 @@
 // Package java reads the formats that ActiveMQ takes from Java: text files, property files and
-// regular expressions.
+// regular expressions. It also writes numbers as Java does.
 package java

@@ -14,9 +14,9 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/quorate/quorate/internal/base/java"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // An Element is a node of the tree from which both the XML and the JSON text are generated. Its
@@ -185,9 +185,9 @@ func Scalar(v any) (string, bool) {
 	case message.Char:
 		return string(rune(v)), true
 	case float32:
-		return selector.FormatFloat(float64(v), 32), true
+		return java.FormatFloat(float64(v), 32), true
 	case float64:
-		return selector.FormatFloat(v, 64), true
+		return java.FormatFloat(v, 64), true
 	}
 	return "", false
 }

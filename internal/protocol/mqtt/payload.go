@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/java"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // form makes the body of a message its MQTT payload: text as UTF-8, a map as {name=value, …}, and any
@@ -43,9 +43,9 @@ func writeValue(s *strings.Builder, v any) {
 	case wire.Char:
 		s.WriteRune(rune(v))
 	case float32:
-		s.WriteString(selector.FormatFloat(float64(v), 32))
+		s.WriteString(java.FormatFloat(float64(v), 32))
 	case float64:
-		s.WriteString(selector.FormatFloat(v, 64))
+		s.WriteString(java.FormatFloat(v, 64))
 	case []byte:
 		writeList(s, "[]", v, func(b byte) { s.WriteString(strconv.Itoa(int(b))) })
 	case []any:

@@ -4,9 +4,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/java"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 )
 
 // set adds a property, or sets the JMS header field of the same name. A value that is invalid for
@@ -71,9 +71,9 @@ func asString(v any) (string, bool) {
 	case bool:
 		return strconv.FormatBool(v), true
 	case float32:
-		return selector.FormatFloat(float64(v), 32), true
+		return java.FormatFloat(float64(v), 32), true
 	case float64:
-		return selector.FormatFloat(v, 64), true
+		return java.FormatFloat(v, 64), true
 	case message.Char:
 		return string(rune(v)), true
 	}

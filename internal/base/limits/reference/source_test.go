@@ -1,4 +1,4 @@
-package limits_test
+package reference_test
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func parse(dir string) (source, error) {
 	if s, ok := sources[dir]; ok {
 		return s, nil
 	}
-	names, err := filepath.Glob(filepath.Join("../..", dir, "*.go"))
+	names, err := filepath.Glob(filepath.Join("../../..", dir, "*.go"))
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,6 @@
-package limits_test
+// Package reference_test generates the manual's table of limits. It cannot be in the directory of package limits, which the
+// Go client imports: "go mod tidy" would follow its import of package config into every application's go.sum.
+package reference_test
 
 import (
 	"errors"
@@ -17,10 +19,10 @@ import (
 
 var update = flag.Bool("update", false, "regenerate docs/reference/limits.md")
 
-const manual = "../../../docs/reference/limits.md"
+const manual = "../../../../docs/reference/limits.md"
 
 func TestManualIsCurrent(t *testing.T) {
-	template, err := os.ReadFile("testdata/limits.md")
+	template, err := os.ReadFile("../testdata/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +44,7 @@ func TestManualIsCurrent(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(manual); err != nil || string(got) != want {
-		t.Fatalf("docs/reference/limits.md is out of date (%v): run go test ./internal/base/limits -update", err)
+		t.Fatalf("docs/reference/limits.md is out of date (%v): run go test ./internal/base/limits/reference -update", err)
 	}
 }
 
