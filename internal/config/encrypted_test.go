@@ -62,6 +62,43 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
+// Jasypt 1.9.3 made these values from a-long-secret, with the password activemq.
+func TestJasyptProperties(t *testing.T) {
+	property := func(name, value string) string { return `<property name="` + name + `" value="` + value + `"/>` }
+	generator := func(name, class, argument string) string {
+		if argument != "" {
+			argument = `<constructor-arg value="` + argument + `"/>`
+		}
+		return `<property name="` + name + `"><bean class="org.jasypt.` + class + `">` + argument + `</bean></property>`
+	}
+	randomIV := generator("ivGenerator", "iv.RandomIvGenerator", "")
+	for _, c := range []struct{ properties, value, refusal string }{
+		{randomIV, "5fHBQKUl8qsojAHv9n8TalOc1NlRFMla1//dN0WoaV4=", ""},
+		{`<property name="ivGenerator" ref="iv"/>` + property("algorithm", "PBEWithSHA1AndDESede"), "3FeMy6xngq+kC8VevpK7Iut3B/J1bdxqEChOnK7SQNY=", ""},
+		{property("ivGeneratorClassName", "org.jasypt.iv.RandomIvGenerator") + property("providerName", "BC") + property("algorithm", "PBEWITHSHA256AND256BITAES-CBC-BC"),
+			"YPgd2nKcIlXwnI2ecqLTJJZIzR/N93uBMGDBskGl+KhSeiv3a83DeKwun8LP2qCV", ""},
+		{property("keyObtentionIterations", "2000"), "GzvVFWyxpYR/5X+iH3V/fFZZiFykXP2N", ""},
+		{property("keyObtentionIterationsEnvName", "ROUNDS"), "GzvVFWyxpYR/5X+iH3V/fFZZiFykXP2N", ""},
+		{property("stringOutputType", "hexadecimal"), "F33606B38F9E10EB1F153F90EC2D9DA9D7D5BE52E1666E2E", ""},
+		{generator("saltGenerator", "salt.ZeroSaltGenerator", ""), "KBZNv2SlTViLNnmyZyfW0A==", ""},
+		{property("algorithm", "PBEWITHHMACSHA512ANDAES_256") + generator("saltGenerator", "salt.StringFixedSaltGenerator", "a salt of some length") +
+			generator("ivGenerator", "iv.StringFixedIvGenerator", "a vector of some length"), "hw+gM3Bm/LtulTiIg5OQ2w==", ""},
+		{"", "5fHBQKUl8qsojAHv9n8TalOc1NlRFMla1//dN0WoaV4=", "wrong password or algorithm"},
+		{property("saltGeneratorClassName", "com.example.Salt"), "KBZNv2SlTViLNnmyZyfW0A==", "saltGeneratorClassName: the class com.example.Salt is not supported"},
+	} {
+		cfg, _, err := Load(Sources{Options: []string{"-Dkey=activemq"}, Environ: []string{"ROUNDS=2000", EncryptionVariable + "=another"}, document: []byte(
+			`<beans><bean id="iv" class="org.jasypt.iv.RandomIvGenerator"/><bean class="org.jasypt.encryption.pbe.config.EnvironmentStringPBEConfig">` +
+				property("passwordSysPropertyName", "key") + c.properties + `</bean><broker brokerName="ENC(` + c.value + `)"/></beans>`)})
+		if c.refusal != "" {
+			if err == nil || !strings.Contains(err.Error(), c.refusal) {
+				t.Errorf("%s: got %v, want %s", c.properties, err, c.refusal)
+			}
+		} else if err != nil || cfg.BrokerName != "a-long-secret" {
+			t.Errorf("%s: %v", c.properties, err)
+		}
+	}
+}
+
 // A value that cannot be decrypted prevents the node from starting, and errors do not show
 // plaintext.
 func TestEncryptedIsRefused(t *testing.T) {

@@ -34,7 +34,7 @@ var sslKeys = []Key{
 		Type: "path", Without: "no certificate is revoked", set: storePath(func(t *target) *string { return &t.ssl.Revoked }),
 		Doc: "Certificate revocation lists (CRLs), as PEM or DER. Each CA in the `trustStore` then needs a CRL that has not expired. Otherwise its clients are refused."},
 	{Name: "ssl.keyStoreType", XML: []string{pathSSL + "@keyStoreType", pathSSL + "@trustStoreType"},
-		Type: "JKS, PKCS12 or PEM", Without: "detected from the file", set: setStoreType,
+		Type: "JKS, JCEKS, PKCS12 or PEM", Without: "detected from the file", set: setStoreType,
 		Doc: "Type of the key store or trust store. The value has no effect, because the type is detected from the content of the file."},
 	{Name: "ssl.protocol", XML: []string{pathSSL + "@protocol"},
 		Type: "TLS", Default: "TLS", set: setSSLProtocol,
@@ -80,8 +80,8 @@ func storePath(field func(*target) *string) setter {
 const classPath = "classpath:"
 
 func setStoreType(_ *target, s string) (string, error) {
-	if !slices.Contains([]string{"jks", "pkcs12", "p12", "pem"}, strings.ToLower(strings.TrimSpace(s))) {
-		return "", fmt.Errorf("%q is not supported: expected JKS, PKCS12 or PEM", s)
+	if !slices.Contains([]string{"jks", "jceks", "pkcs12", "p12", "pem"}, strings.ToLower(strings.TrimSpace(s))) {
+		return "", fmt.Errorf("%q is not supported: expected JKS, JCEKS, PKCS12 or PEM", s)
 	}
 	return "the content of the file determines its type", nil
 }

@@ -12,13 +12,13 @@ import (
 // beans reads Spring's <beans> root. It reads the property files first, because they may come after
 // the broker that uses them.
 func (l *loader) beans(root *element) {
-	l.encryptors(root)
 	l.topLevel, l.beansByID = root.children, map[string]*element{}
 	for _, e := range root.children {
 		if id := e.attr("id"); id != "" {
 			l.beansByID[id] = e
 		}
 	}
+	l.encryptors(root)
 	l.configurers(root)
 	if l.jetty != nil && !slices.ContainsFunc(root.children, isConfigurer) {
 		l.jetty.interpret() // a configurer in the console's files would supply the broker's values

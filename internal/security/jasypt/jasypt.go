@@ -1,86 +1,116 @@
 // Package jasypt encrypts and decrypts the ENC(…) values in ActiveMQ's configuration files. It
-// uses the format of the Jasypt library: the key is derived from a password, and the salt precedes
-// the ciphertext.
+// uses the format of the Jasypt library, in which the key is derived from a password:
 //
-//	PBEWithMD5AndDES             base64( salt 8 | DES-CBC )
-//	PBEWithMD5AndTripleDES       base64( salt 8 | triple DES-CBC )
-//	PBEWithSHA1AndDESede         base64( salt 8 | triple DES-CBC )
-//	PBEWITHHMACSHA256ANDAES_256  base64( salt 16 | initialization vector 16 | AES-CBC )
+//	base64( salt | initialization vector | ciphertext )
 //
-// The first algorithm is the default of ActiveMQ's commands. It only hides passwords from casual
-// view and does not resist a determined attacker.
+// The salt and the vector have the size of one block. Each is present only if it is random. By default, the salt is
+// random, and only the algorithms that do not derive their vector have a random one.
+//
+// The algorithm Standard only hides passwords from casual view and does not resist a determined attacker.
 package jasypt
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/aes"
-	"crypto/cipher"
 	"crypto/des"
-	"crypto/md5"
-	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash"
-	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
-	"github.com/quorate/quorate/internal/security/keystore"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/quorate/quorate/internal/security/pbe"
 )
 
 // Standard is ActiveMQ's default algorithm.
 const Standard = "PBEWithMD5AndDES"
 
-// Algorithms lists the common algorithms as text. New also accepts the two algorithms that use
-// triple DES.
+// Algorithms lists the common algorithms as text. New also accepts those with triple DES or RC2, and
+// Bouncy Castle's with AES.
 const Algorithms = Standard + " or PBEWITHHMACSHA256ANDAES_256, also with SHA1, 224, 384 and 512, and AES_128"
-
-const (
-	md5TripleDES  = "PBEWithMD5AndTripleDES"
-	sha1TripleDES = "PBEWithSHA1AndDESede"
-)
 
 // ErrPassword means that a value cannot be decrypted, most likely because it was encrypted with a
 // different password or algorithm.
 var ErrPassword = errors.New("cannot decrypt the value: wrong password or algorithm")
 
-// rounds is the iteration count of the key derivation.
-const rounds = 1000
+type algorithm struct {
+	derive    pbe.Scheme
+	blockSize int
+	needsIV   bool // derive returns no initialization vector
+}
+
+// algorithms has the algorithms by their names in upper case.
+var algorithms = func() map[string]algorithm {
+	all := map[string]algorithm{}
+	for name, scheme := range map[string]pbe.Scheme{
+		"MD5ANDDES": pbe.MD5DES, "MD5ANDTRIPLEDES": pbe.MD5TripleDES, "SHA1ANDDESEDE": pbe.SHA1TripleDES,
+		"SHA1ANDRC2_128": pbe.SHA1RC2, "SHA1ANDRC2_40": pbe.SHA1ShortRC2,
+	} {
+		all["PBEWITH"+name] = algorithm{scheme, des.BlockSize, false}
+	}
+	for _, bits := range []int{128, 192, 256} {
+		for name, h := range map[string]func() hash.Hash{
+			"1": sha1.New, "224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New,
+			"512/224": sha512.New512_224, "512/256": sha512.New512_256,
+		} {
+			all[fmt.Sprintf("PBEWITHHMACSHA%sANDAES_%d", name, bits)] = algorithm{pbe.PBKDF2(h, bits/8, aes.NewCipher), aes.BlockSize, true}
+		}
+		for name, h := range map[string]func() hash.Hash{"": sha1.New, "256": sha256.New} {
+			all[fmt.Sprintf("PBEWITHSHA%sAND%dBITAES-CBC-BC", name, bits)] = algorithm{pbe.PKCS12(h, bits/8, aes.NewCipher), aes.BlockSize, false}
+		}
+	}
+	return all
+}()
+
+// Settings are the properties of a Jasypt encryptor. All except Password may be zero.
+type Settings struct {
+	Algorithm string // case-insensitive; empty selects Standard
+	Password  string
+	Rounds    int    // keyObtentionIterations; 0 selects 1000
+	Hex       bool   // values are hexadecimal instead of base64
+	Salt      []byte // a fixed salt, of which the first block is used; nil means a random salt
+	IV        []byte // a fixed initialization vector, likewise
+	RandomIV  bool   // values have a random vector, even if the algorithm does not use it
+}
 
 // A Cipher encrypts and decrypts with one password.
 type Cipher struct {
-	password string
-	name     string           // algorithm name
-	hash     func() hash.Hash // hash of an AES algorithm; nil for the DES algorithms
-	keySize  int              // AES key size in bytes
+	settings Settings
+	algorithm
 }
 
-var aesAlgorithm = regexp.MustCompile(`^PBEWITHHMACSHA(1|224|256|384|512)ANDAES_(128|256)$`)
-
-// New returns a Cipher. The algorithm name is case-insensitive, and an empty name selects Standard.
+// New returns a Cipher with the settings of ActiveMQ's commands and login modules.
 func New(algorithm, password string) (*Cipher, error) {
-	c := &Cipher{password: password, name: algorithm}
-	m := aesAlgorithm.FindStringSubmatch(strings.ToUpper(algorithm))
-	switch {
-	case password == "":
-		return nil, errors.New("no encryption password is set")
-	case m != nil:
-		c.hash = map[string]func() hash.Hash{"1": sha1.New, "224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New}[m[1]]
-		c.keySize = map[string]int{"128": 16, "256": 32}[m[2]]
-	case algorithm != "" && !c.is(Standard) && !c.is(md5TripleDES) && !c.is(sha1TripleDES):
-		return nil, fmt.Errorf("unknown algorithm %q: use %s; or %s or %s", algorithm, Algorithms, md5TripleDES, sha1TripleDES)
-	case strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }):
-		return nil, fmt.Errorf("the password contains characters outside printable ASCII, which %s does not support", cmp.Or(algorithm, Standard))
-	}
-	return c, nil
+	return Settings{Algorithm: algorithm, Password: password}.Cipher()
 }
 
-func (c *Cipher) is(algorithm string) bool { return strings.EqualFold(c.name, algorithm) }
+// Cipher checks the settings and returns their Cipher.
+func (s Settings) Cipher() (*Cipher, error) {
+	s.Algorithm, s.Rounds, s.Password = cmp.Or(s.Algorithm, Standard), cmp.Or(s.Rounds, 1000), norm.NFC.String(s.Password)
+	a, known := algorithms[strings.ToUpper(s.Algorithm)]
+	tooShort := func(fixed []byte) bool { return fixed != nil && len(fixed) < a.blockSize }
+	switch {
+	case s.Password == "":
+		return nil, errors.New("no encryption password is set")
+	case !known:
+		return nil, fmt.Errorf("unknown algorithm %q: use %s", s.Algorithm, Algorithms)
+	case s.Rounds < 0 || s.Rounds > pbe.MaxRounds:
+		return nil, fmt.Errorf("keyObtentionIterations is %d: expected 1 to %d", s.Rounds, pbe.MaxRounds)
+	case tooShort(s.Salt), tooShort(s.IV):
+		return nil, fmt.Errorf("a fixed salt or initialization vector needs %d bytes with %s", a.blockSize, s.Algorithm)
+	}
+	s.RandomIV = s.IV == nil && (s.RandomIV || a.needsIV)
+	return &Cipher{s, a}, nil
+}
 
 // Unwrap returns the text inside ENC(…). encrypted is false if value does not have that form.
 func Unwrap(value string) (text string, encrypted bool) {
@@ -89,98 +119,68 @@ func Unwrap(value string) (text string, encrypted bool) {
 	return text, ok && end
 }
 
-// Encrypt encrypts text and returns it in base64. The salt is random, so each call returns a
-// different result.
+// Encrypt encrypts text. With a random salt, each call returns a different result.
 func (c *Cipher) Encrypt(text string) (string, error) {
-	salt := make([]byte, c.saltSize())
-	rand.Read(salt)
-	block, iv, err := c.block(salt)
+	prefix := make([]byte, c.prefixSize())
+	rand.Read(prefix)
+	key, err := c.key(prefix)
 	if err != nil {
 		return "", err
 	}
-	out := salt
-	if iv == nil {
-		iv = make([]byte, block.BlockSize())
-		rand.Read(iv)
-		out = append(out, iv...)
+	data := slices.Concat(prefix, key.Seal([]byte(text)))
+	if c.settings.Hex {
+		return fmt.Sprintf("%X", data), nil
 	}
-	n := block.BlockSize() - len(text)%block.BlockSize()
-	padded := append([]byte(text), bytes.Repeat([]byte{byte(n)}, n)...)
-	cipher.NewCBCEncrypter(block, iv).CryptBlocks(padded, padded)
-	return base64.StdEncoding.EncodeToString(append(out, padded...)), nil
+	return base64.StdEncoding.EncodeToString(data), nil
 }
 
 // Decrypt is the reverse of Encrypt.
 func (c *Cipher) Decrypt(text string) (string, error) {
-	data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
-	if err != nil {
-		return "", errors.New("the encrypted value is not valid base64")
+	decode, encoding := base64.StdEncoding.DecodeString, "base64"
+	if c.settings.Hex {
+		decode, encoding = hex.DecodeString, "hexadecimal"
 	}
-	if len(data) < c.saltSize() {
+	data, err := decode(strings.Join(strings.Fields(text), ""))
+	if err != nil {
+		return "", errors.New("the encrypted value is not valid " + encoding)
+	}
+	if len(data) < c.prefixSize() {
 		return "", ErrPassword
 	}
-	block, iv, err := c.block(data[:c.saltSize()])
+	key, err := c.key(data[:c.prefixSize()])
 	if err != nil {
 		return "", err
 	}
-	data = data[c.saltSize():]
-	size := block.BlockSize()
-	if iv == nil && len(data) >= size {
-		iv, data = data[:size], data[size:]
-	}
-	if len(data) == 0 || len(data)%size != 0 {
+	plain, ok := key.Open(data[c.prefixSize():])
+	if !ok || !utf8.Valid(plain) { // a wrong vector or key can leave the padding intact
 		return "", ErrPassword
 	}
-	cipher.NewCBCDecrypter(block, iv).CryptBlocks(data, data)
-	n := int(data[len(data)-1])
-	if n == 0 || n > size || !bytes.Equal(data[len(data)-n:], bytes.Repeat([]byte{byte(n)}, n)) {
-		return "", ErrPassword
-	}
-	return string(data[:len(data)-n]), nil
+	return string(plain), nil
 }
 
-func (c *Cipher) saltSize() int {
-	if c.hash != nil {
-		return aes.BlockSize
+// prefixSize returns the number of random bytes before the ciphertext.
+func (c *Cipher) prefixSize() (n int) {
+	if c.settings.Salt == nil {
+		n += c.blockSize
 	}
-	return des.BlockSize
+	if c.settings.RandomIV {
+		n += c.blockSize
+	}
+	return n
 }
 
-// block returns the block cipher for a salt. It also returns the initialization vector if the
-// algorithm derives it from the salt.
-func (c *Cipher) block(salt []byte) (b cipher.Block, iv []byte, err error) {
-	if c.hash != nil {
-		key, err := pbkdf2.Key(c.hash, c.password, salt, rounds, c.keySize)
-		if err != nil {
-			return nil, nil, err
-		}
-		b, err = aes.NewCipher(key)
-		return b, nil, err
+// key derives the key of the value that begins with prefix.
+func (c *Cipher) key(prefix []byte) (pbe.Key, error) {
+	salt, iv := c.settings.Salt, c.settings.IV
+	if salt == nil {
+		salt = prefix
 	}
-	if c.is(sha1TripleDES) {
-		password := keystore.PKCS12Password(c.password)
-		b, err = des.NewTripleDESCipher(keystore.DerivePKCS12(sha1.New, 1, password, salt, rounds, 24))
-		return b, keystore.DerivePKCS12(sha1.New, 2, password, salt, rounds, des.BlockSize), err
+	if c.settings.RandomIV {
+		iv = prefix[len(prefix)-c.blockSize:]
 	}
-	if c.is(md5TripleDES) {
-		material := append(c.hashHalf(salt[:4]), c.hashHalf(salt[4:])...)
-		b, err = des.NewTripleDESCipher(material[:24])
-		return b, material[24:], err
+	key, err := c.derive(c.settings.Password, salt[:c.blockSize], c.settings.Rounds)
+	if iv != nil && c.blockSize == aes.BlockSize { // the older ciphers always use the derived vector
+		key.IV = iv[:c.blockSize]
 	}
-	sum := md5.Sum(append([]byte(c.password), salt...)) // [PKCS #5 PBKDF1]
-	for range rounds - 1 {
-		sum = md5.Sum(sum[:])
-	}
-	b, err = des.NewCipher(sum[:8])
-	return b, sum[8:], err
-}
-
-// hashHalf derives 16 bytes from one half of the salt, as Java's PBEWithMD5AndTripleDES does.
-func (c *Cipher) hashHalf(half []byte) []byte {
-	out := bytes.Clone(half)
-	for range rounds {
-		sum := md5.Sum(append(out, c.password...))
-		out = sum[:]
-	}
-	return out
+	return key, err
 }

@@ -17,6 +17,9 @@ PBEWITHSHA1ANDDESEDE|secret|aWxvzES5y7nimCRkq760Ug==
 PBEWITHSHA1ANDDESEDE|grüße, 16 bytes|BywX9JNgMHsYIvaLL1/NHJsF5UrB0b4Su9zbBVaxFTg=
 PBEWithMD5AndTripleDES|secret|LitY0kPItgOq/NqsQ6TQ9A==
 PBEWithMD5AndTripleDES|grüße, 16 bytes|L8fvc7dAq3hOSN5eys3BTa8iSHYWpYJGPG5nuc/5adg=
+PBEWithSHA1AndRC2_40|a-long-secret|OYWjwt9rINEuZcf/xdkL1R+zS2sptRVN
+PBEWithSHA1AndRC2_128|a-long-secret|rOTzNjKFcqBWpTQ64fwW9h4DWaSQsYRn
+PBEWithHmacSHA512/256AndAES_256|a-long-secret|57YVpYIzOrRK+6xwKNBl9AHVYpuoZ5eqvC3s0L7Q57JdeFQD9JUBOXuK2VIQyRIU
 PBEWITHHMACSHA512ANDAES_128|secret|AgghY5Ie4jX8F0ctBRc1JmXj8AaWndvC6odxecytlhdwysV1KM4NvUiv/lO4b+44
 PBEWITHHMACSHA1ANDAES_256|secret|F1vt5DO3MlRaiWDfPlVw4eNpS/Hc8SRncjUyeJI2qKUereKkNJTmVu3Y8+77n2Hs`
 
@@ -44,7 +47,7 @@ func TestVectors(t *testing.T) {
 
 func TestRefused(t *testing.T) {
 	for _, c := range []struct{ algorithm, password, want string }{
-		{"", "", "no encryption password"}, {"", "grüße", "outside printable ASCII"}, {"ROT13", "x", "use PBEWithMD5AndDES or PBEWITHHMACSHA256ANDAES_256"},
+		{"", "", "no encryption password"}, {"ROT13", "x", "use PBEWithMD5AndDES or PBEWITHHMACSHA256ANDAES_256"},
 	} {
 		if _, err := New(c.algorithm, c.password); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: %v", c, err)

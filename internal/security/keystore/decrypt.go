@@ -9,26 +9,29 @@ import (
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha512"
-	"crypto/subtle"
 	"crypto/x509/pkix"
-	"errors"
 	"fmt"
 	"hash"
-)
 
-// maxRounds limits the iteration count that a file may request for key derivation. Java has the
-// same limit.
-const maxRounds = 5_000_000
+	"github.com/quorate/quorate/internal/security/pbe"
+)
 
 // Object identifiers of the algorithms.
 const (
-	pbe3DES  = "1.2.840.113549.1.12.1.3" // older files, for keys [RFC 7292 C]
-	pbeRC2   = "1.2.840.113549.1.12.1.5"
-	pbeRC240 = "1.2.840.113549.1.12.1.6" // older files, for certificates
-	pbes2    = "1.2.840.113549.1.5.13"   // newer files [RFC 8018]
-	pbmac1   = "1.2.840.113549.1.5.14"
-	kdf2     = "1.2.840.113549.1.5.12"
+	pbes2     = "1.2.840.113549.1.5.13" // newer files [RFC 8018]
+	pbmac1    = "1.2.840.113549.1.5.14"
+	kdf2      = "1.2.840.113549.1.5.12"
+	jksCipher = "1.3.6.1.4.1.42.2.17.1.1"
 )
+
+// schemes maps the object identifiers of the older ciphers, whose parameters are a salt and an iteration count.
+var schemes = map[string]pbe.Scheme{
+	"1.2.840.113549.1.12.1.3": pbe.SHA1TripleDES,
+	"1.2.840.113549.1.12.1.5": pbe.SHA1RC2,
+	"1.2.840.113549.1.12.1.6": pbe.SHA1ShortRC2,
+	"1.2.840.113549.1.5.3":    pbe.MD5DES,
+	"1.3.6.1.4.1.42.2.19.1":   pbe.MD5TripleDES, // JCEKS
+}
 
 // hashes maps the object identifiers of each hash and of its HMAC to the hash function.
 var hashes = map[string]func() hash.Hash{
@@ -37,6 +40,7 @@ var hashes = map[string]func() hash.Hash{
 	"2.16.840.1.101.3.4.2.1": sha256.New, "1.2.840.113549.2.9": sha256.New,
 	"2.16.840.1.101.3.4.2.2": sha512.New384, "1.2.840.113549.2.10": sha512.New384,
 	"2.16.840.1.101.3.4.2.3": sha512.New, "1.2.840.113549.2.11": sha512.New,
+	"2.16.840.1.101.3.4.2.5": sha512.New512_224, "1.2.840.113549.2.12": sha512.New512_224,
 	"2.16.840.1.101.3.4.2.6": sha512.New512_256, "1.2.840.113549.2.13": sha512.New512_256,
 }
 
@@ -55,86 +59,62 @@ func unsupported(kind string, a pkix.AlgorithmIdentifier) error {
 	return fmt.Errorf("the file uses an unsupported %s (%v): export it again with a current keytool or openssl", kind, a.Algorithm)
 }
 
-// A decrypter is the decrypting half of a block cipher.
-type decrypter interface {
-	BlockSize() int
-	Decrypt(dst, src []byte)
-}
-
 // decrypt decrypts password-protected data. For a wrong password it usually returns ErrPassword,
 // but about one time in 256 it returns garbage instead.
 func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, error) {
-	block, iv, err := decrypterOf(a, password)
+	keyOf := schemeKey
+	switch a.Algorithm.String() {
+	case jksCipher:
+		return decryptJKS(data, password)
+	case pbes2:
+		keyOf = pbes2Key
+	}
+	key, err := keyOf(a, password)
 	if err != nil {
 		return nil, err
 	}
-	size := block.BlockSize()
-	if len(data) == 0 || len(data)%size != 0 || len(iv) != size {
-		return nil, errors.New("the file is damaged: the encrypted data has an invalid length")
-	}
-	out := make([]byte, len(data))
-	for i := 0; i < len(data); i += size { // cipher block chaining
-		block.Decrypt(out[i:], data[i:i+size])
-		subtle.XORBytes(out[i:], out[i:i+size], iv)
-		iv = data[i : i+size]
-	}
-	padding := int(out[len(out)-1])
-	if padding == 0 || padding > size {
+	plain, ok := key.Open(data)
+	if !ok {
 		return nil, ErrPassword
 	}
-	for _, b := range out[len(out)-padding:] {
-		if int(b) != padding {
-			return nil, ErrPassword
-		}
-	}
-	return out[:len(out)-padding], nil
+	return plain, nil
 }
 
-func decrypterOf(a pkix.AlgorithmIdentifier, password string) (d decrypter, iv []byte, err error) {
-	name := a.Algorithm.String()
-	if name == pbes2 {
-		return pbes2Decrypter(a, password)
-	}
-	size := map[string]int{pbe3DES: 24, pbeRC2: 16, pbeRC240: 5}[name]
-	if size == 0 {
-		return nil, nil, unsupported("cipher", a)
+// schemeKey derives the key of one of the schemes.
+func schemeKey(a pkix.AlgorithmIdentifier, password string) (pbe.Key, error) {
+	scheme := schemes[a.Algorithm.String()]
+	if scheme == nil {
+		return pbe.Key{}, unsupported("cipher", a)
 	}
 	var p struct {
 		Salt   []byte
 		Rounds int
 	}
 	if err := parameters(a, &p); err != nil {
-		return nil, nil, err
+		return pbe.Key{}, err
 	}
 	if err := checkRounds(p.Rounds); err != nil {
-		return nil, nil, err
+		return pbe.Key{}, err
 	}
-	pw := PKCS12Password(password)
-	key := DerivePKCS12(sha1.New, 1, pw, p.Salt, p.Rounds, size)
-	iv = DerivePKCS12(sha1.New, 2, pw, p.Salt, p.Rounds, des.BlockSize)
-	if name != pbe3DES {
-		return newRC2(key), iv, nil
-	}
-	d, err = des.NewTripleDESCipher(key)
-	return d, iv, err
+	return scheme(password, p.Salt, p.Rounds)
 }
 
-// pbes2Decrypter implements decrypterOf for PBES2.
-func pbes2Decrypter(a pkix.AlgorithmIdentifier, password string) (decrypter, []byte, error) {
+// pbes2Key derives the key of PBES2.
+func pbes2Key(a pkix.AlgorithmIdentifier, password string) (pbe.Key, error) {
 	var p struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
 	if err := parameters(a, &p); err != nil {
-		return nil, nil, err
+		return pbe.Key{}, err
 	}
 	c, ok := ciphers[p.Cipher.Algorithm.String()]
 	if !ok {
-		return nil, nil, unsupported("cipher", p.Cipher)
+		return pbe.Key{}, unsupported("cipher", p.Cipher)
 	}
 	key, err := deriveKey(p.Derivation, password, c.size)
 	if err != nil {
-		return nil, nil, err
+		return pbe.Key{}, err
 	}
-	d, err := c.block(key)
-	return d, p.Cipher.Parameters.Bytes, err
+	block, err := c.block(key)
+	return pbe.Key{Block: block, IV: p.Cipher.Parameters.Bytes}, err
 }
 
 // deriveKey derives a key with PBKDF2. If size is 0, the key size comes from the file.
@@ -171,12 +151,12 @@ func deriveKey(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, e
 }
 
 func parameters(a pkix.AlgorithmIdentifier, into any) error {
-	return unmarshalExact(a.Parameters.FullBytes, into)
+	return unmarshal(a.Parameters.FullBytes, into)
 }
 
 func checkRounds(rounds int) error {
-	if rounds < 1 || rounds > maxRounds {
-		return fmt.Errorf("the key derivation uses %d iterations: at most %d are supported", rounds, maxRounds)
+	if rounds < 1 || rounds > pbe.MaxRounds {
+		return fmt.Errorf("the key derivation uses %d iterations: at most %d are supported", rounds, pbe.MaxRounds)
 	}
 	return nil
 }
@@ -204,12 +184,12 @@ func (m *macData) check(content []byte, password string) error {
 	if err := checkRounds(m.Rounds); err != nil {
 		return err
 	}
-	forms := [][]byte{PKCS12Password(password)}
+	forms := [][]byte{pbe.UTF16(password + "\x00")}
 	if password == "" {
 		forms = append(forms, nil)
 	}
 	for _, pw := range forms {
-		if matches(h, DerivePKCS12(h, 3, pw, m.Salt, m.Rounds, h().Size()), content, m.Digest.Sum) {
+		if matches(h, pbe.DerivePKCS12(h, 3, pw, m.Salt, m.Rounds, h().Size()), content, m.Digest.Sum) {
 			return nil
 		}
 	}

@@ -1,5 +1,5 @@
-// Package keystore reads keys and certificates from Java key stores (JKS and PKCS #12), from PKCS
-// #12 files written by openssl, and from PEM files. It detects the format from the content, not
+// Package keystore reads keys and certificates from Java key stores (JKS, JCEKS and PKCS #12), from
+// PKCS #12 files written by openssl, and from PEM files. It detects the format from the content, not
 // from the file name.
 package keystore
 
@@ -102,10 +102,8 @@ func read(data []byte, password string) (*store, error) {
 	switch {
 	case len(data) == 0:
 		return nil, errors.New("the file is empty")
-	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
+	case bytes.HasPrefix(data, []byte(jksMagic)), bytes.HasPrefix(data, []byte(jceksMagic)):
 		return readJKS(data, password)
-	case bytes.HasPrefix(data, []byte{0xce, 0xce, 0xce, 0xce}):
-		return nil, errors.New("JCEKS stores are not supported: convert the file with keytool -importkeystore -deststoretype PKCS12")
 	case bytes.Contains(data, []byte("-----BEGIN ")):
 		return readPEM(data), nil
 	}
@@ -123,14 +121,15 @@ func (e *unusableKeyError) Error() string { return fmt.Sprintf("key %q %s", e.al
 // key decrypts the key of an entry and builds its certificate chain.
 func (s *store) key(e *entry, p Passwords) (Key, error) {
 	k := Key{Alias: e.alias, Chain: e.chain}
-	if len(k.Chain) > 0 {
-		if k.Chain[0].PublicKeyAlgorithm == x509.DSA {
-			return k, &unusableKeyError{e.alias, "is a DSA key, which current TLS does not support: create an RSA key with keytool -genkeypair -keyalg RSA"}
-		}
-	}
 	private, err := e.open(p.Key)
 	if err != nil && (p.Key == "" || p.Store != "" && errors.Is(err, ErrPassword)) {
 		private, err = e.open(p.Store)
+	}
+	if len(k.Chain) > 0 && k.Chain[0].PublicKeyAlgorithm == x509.DSA {
+		return k, &unusableKeyError{e.alias, "is a DSA key and " + errKeyType.Error()}
+	}
+	if errors.Is(err, errKeyType) {
+		return k, &unusableKeyError{e.alias, err.Error()}
 	}
 	if err != nil {
 		return k, fmt.Errorf("key %q: %w", e.alias, err)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	ber "github.com/go-asn1-ber/asn1-ber"
 	jks "github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
 
@@ -57,13 +58,13 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-func writeJKS(t *testing.T, pair *ca.Pair) []byte {
+func writeJKS(t testing.TB, pair *ca.Pair) []byte {
 	t.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(pair.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pw, _ := latin1(secret)
+	pw := []byte("ch\xe4ngeit") // the library takes one byte for each character of secret
 	e := jks.PrivateKeyEntry{CreationTime: time.Now(), PrivateKey: der}
 	for _, c := range pair.Chain() {
 		e.CertificateChain = append(e.CertificateChain, jks.Certificate{Type: "X509", Content: c.Raw})
@@ -88,7 +89,7 @@ func script(t *testing.T, text string, files map[string][]byte) (dir string) {
 	}
 	cmd := exec.Command("sh", "-ec", text)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1")
+	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1", "LC_ALL=C.UTF-8")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -114,25 +115,75 @@ func TestKeytool(t *testing.T) {
 	dir := script(t, `
 		openssl pkcs12 -export -in broker.pem -out PKCS12 -name broker -passout pass:changeit
 		keytool -importcert -noprompt -keystore PKCS12 -storepass changeit -alias clients -file clients.pem
-		keytool -importkeystore -noprompt -srckeystore PKCS12 -srcstorepass changeit -destkeystore JKS -deststoretype JKS -deststorepass changeit`,
+		keytool -importkeystore -noprompt -srckeystore PKCS12 -srcstorepass changeit -srcalias broker -destkeystore JKS -deststoretype JKS -deststorepass €-changeit -destkeypass €-changeit
+		keytool -importkeystore -noprompt -srckeystore PKCS12 -srcstorepass changeit -destkeystore JCEKS -deststoretype JCEKS -deststorepass changeit`,
 		map[string][]byte{"broker.pem": public.Issue(t, "broker").PEM(t), "clients.pem": ca.Certificates(clients.Cert)})
-	for _, kind := range []string{"JKS", "PKCS12"} {
+	for kind, c := range map[string]struct{ password, trusted string }{
+		"JKS": {"€-changeit", "broker"}, "JCEKS": {"changeit", "broker clients"}, "PKCS12": {"changeit", "broker clients"},
+	} {
 		t.Run(kind, func(t *testing.T) {
 			data := readFile(t, dir, kind)
-			keys, err := Keys(data, Passwords{Store: "changeit"})
+			keys, err := Keys(data, Passwords{Store: c.password})
 			if err != nil || len(keys) != 1 || keys[0].Alias != "broker" || len(keys[0].Chain) != 2 {
 				t.Errorf("got %+v, %v", keys, err)
 			}
-			trusted, _, err := Trusted(data, "changeit")
+			trusted, _, err := Trusted(data, c.password)
 			var names []string
 			for _, c := range trusted {
 				names = append(names, c.Subject.CommonName)
 			}
 			slices.Sort(names)
-			if got := strings.Join(names, " "); err != nil || got != "broker clients" {
+			if got := strings.Join(names, " "); err != nil || got != c.trusted {
 				t.Errorf("got %s, %v", got, err)
 			}
 		})
+	}
+}
+
+// Java ignores the keys that a TLS connection does not use, whatever their algorithm.
+func TestKeyOfAnotherAlgorithmIsSkipped(t *testing.T) {
+	ed448, _ := hex.DecodeString("3047020100300506032b6571043b0439" + strings.Repeat("01", 57))
+	other := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: ed448})
+	if keys, err := Keys(append(other, ca.New(t, "authority").PEM(t)...), Passwords{}); err != nil || len(keys) != 1 {
+		t.Errorf("got %d keys: %v", len(keys), err)
+	}
+	if _, err := Keys(other, Passwords{}); err == nil || !strings.Contains(err.Error(), "create an RSA or EC key") {
+		t.Errorf("without a usable key: %v", err)
+	}
+}
+
+// streamed encodes a value as NSS does: with indefinite lengths, and with long octet strings in pieces.
+func streamed(p *ber.Packet) []byte {
+	isString := p.Tag == ber.TagOctetString || p.ClassType == ber.ClassContext
+	if p.TagType == ber.TypePrimitive && (!isString || p.Data.Len() < 100) {
+		return p.Bytes()
+	}
+	out := []byte{p.Bytes()[0] | byte(ber.TypeConstructed), 0x80}
+	for _, child := range p.Children {
+		out = append(out, streamed(child)...)
+	}
+	if p.TagType == ber.TypePrimitive {
+		data := p.Data.Bytes()
+		if inner, err := ber.DecodePacketErr(data); err == nil && bytes.Contains(data, []byte("\x2a\x86\x48\x86\xf7\x0d\x01\x07")) { // the list of safes
+			data = streamed(inner)
+		}
+		for piece := range slices.Chunk(data, 100) {
+			out = append(append(out, byte(ber.TagOctetString), byte(len(piece))), piece...)
+		}
+	}
+	return append(out, 0, 0)
+}
+
+func TestBER(t *testing.T) {
+	pair := ca.New(t, "authority").Issue(t, "broker")
+	der, err := pkcs12.Modern2023.Encode(pair.Key, pair.Cert, pair.Chain()[1:], secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := ber.DecodePacket(der)
+	file.Children = file.Children[:2] // the MAC covers the DER of the safes
+	if keys, err := Keys(streamed(file), Passwords{Store: secret}); err != nil || len(keys) != 1 || len(keys[0].Chain) != 2 {
+		t.Errorf("got %+v, %v", keys, err)
 	}
 }
 
@@ -176,7 +227,7 @@ func TestErrors(t *testing.T) {
 		"only a certificate request":             append(request, key...),
 		"no private key, but certificates in PK": pem.EncodeToMemory(&pem.Block{Type: "PKCS7"}),
 		"has no certificate in the file":         key,
-		"JCEKS":                                  {0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2},
+		"incomplete or damaged":                  {0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2},
 		"the password is wrong, or the file is":  writeJKS(t, pair)[:600],
 	} {
 		if _, err := Keys(data, Passwords{Store: secret}); err == nil || !strings.Contains(err.Error(), want) {
@@ -215,6 +266,7 @@ func TestKeyWithItsOwnPassword(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	pair := ca.New(f, "authority")
 	f.Add(pair.PEM(f), "")
+	f.Add(writeJKS(f, pair), "")
 	for _, e := range []*pkcs12.Encoder{pkcs12.LegacyRC2, pkcs12.Modern2026} {
 		data, err := e.Encode(pair.Key, pair.Cert, nil, "x")
 		if err != nil {

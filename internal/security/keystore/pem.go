@@ -5,6 +5,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,11 +60,7 @@ func rejectsTLS(der []byte) bool {
 // openPEM parses a private key, and decrypts it if necessary.
 func openPEM(block *pem.Block, password string) (any, error) {
 	if block.Type == "ENCRYPTED PRIVATE KEY" {
-		var encrypted encryptedKey
-		if _, err := asn1.Unmarshal(block.Bytes, &encrypted); err != nil {
-			return nil, fmt.Errorf("the encrypted key is damaged: %w", err)
-		}
-		return encrypted.open(password)
+		return openEncrypted(block.Bytes, password)
 	}
 	der := block.Bytes
 	//lint:ignore SA1019 openssl used this encryption for twenty years, and such keys are still in use
@@ -77,13 +74,15 @@ func openPEM(block *pem.Block, password string) (any, error) {
 	return parseKey(der)
 }
 
-// An encryptedKey is the EncryptedPrivateKeyInfo structure of PKCS #8.
-type encryptedKey struct {
-	Algorithm pkix.AlgorithmIdentifier
-	Data      []byte
-}
-
-func (k *encryptedKey) open(password string) (any, error) {
+// openEncrypted decrypts and parses the EncryptedPrivateKeyInfo structure of PKCS #8.
+func openEncrypted(data []byte, password string) (any, error) {
+	var k struct {
+		Algorithm pkix.AlgorithmIdentifier
+		Data      []byte
+	}
+	if err := unmarshal(data, &k); err != nil {
+		return nil, err
+	}
 	der, err := decrypt(k.Algorithm, k.Data, password)
 	if err != nil {
 		return nil, err
@@ -94,6 +93,8 @@ func (k *encryptedKey) open(password string) (any, error) {
 	}
 	return parseKey(der)
 }
+
+var errKeyType = errors.New("cannot be used for TLS: create an RSA or EC key with keytool -genkeypair -keyalg RSA")
 
 // parseKey parses a private key in PKCS #8, PKCS #1 or SEC 1 format.
 func parseKey(der []byte) (any, error) {
@@ -107,5 +108,5 @@ func parseKey(der []byte) (any, error) {
 	if key, err := x509.ParseECPrivateKey(der); err == nil {
 		return key, nil
 	}
-	return nil, fmt.Errorf("cannot parse the private key: %w", err)
+	return nil, fmt.Errorf("%w (%w)", errKeyType, err)
 }

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // pfx is a PKCS #12 file [RFC 7292]. It consists of a list of safes, each of which may be
@@ -36,7 +38,7 @@ type encryptedSafe struct {
 	Content struct {
 		Type      asn1.ObjectIdentifier
 		Algorithm pkix.AlgorithmIdentifier
-		Data      []byte `asn1:"tag:0,optional"`
+		Data      asn1.RawValue `asn1:"tag:0,optional"`
 	}
 }
 
@@ -71,11 +73,11 @@ var (
 
 func readPKCS12(data []byte, password string) (*store, error) {
 	var file pfx
-	if _, err := asn1.Unmarshal(data, &file); err != nil || file.Version != 3 || !file.Safes.Type.Equal(oidData) {
+	if err := unmarshal(data, &file); err != nil || file.Version != 3 || !file.Safes.Type.Equal(oidData) {
 		return nil, errors.New("the file is not in JKS, PKCS #12 or PEM format")
 	}
 	var content []byte
-	if err := unmarshalExact(file.Safes.Content.Bytes, &content); err != nil {
+	if err := unmarshal(file.Safes.Content.Bytes, &content); err != nil {
 		return nil, err
 	}
 	if len(file.Mac.Digest.Algorithm.Algorithm) > 0 {
@@ -84,7 +86,7 @@ func readPKCS12(data []byte, password string) (*store, error) {
 		}
 	}
 	var safes []contentInfo
-	if err := unmarshalExact(content, &safes); err != nil {
+	if err := unmarshal(content, &safes); err != nil {
 		return nil, err
 	}
 	var bags []bag
@@ -98,36 +100,34 @@ func readPKCS12(data []byte, password string) (*store, error) {
 	return unpack(bags)
 }
 
-// unmarshalExact parses a DER value and rejects trailing data.
-func unmarshalExact(der []byte, into any) error {
-	rest, err := asn1.Unmarshal(der, into)
-	if err == nil && len(rest) > 0 {
-		err = errors.New("trailing data")
-	}
-	if err != nil {
-		return fmt.Errorf("the PKCS #12 store is incomplete or damaged: %w", err)
-	}
-	return nil
-}
-
 // bags returns the bags of a safe, and decrypts the safe if necessary.
 func (c *contentInfo) bags(password string) (bags []bag, err error) {
 	var data []byte
 	switch {
 	case c.Type.Equal(oidData):
-		err = unmarshalExact(c.Content.Bytes, &data)
+		err = unmarshal(c.Content.Bytes, &data)
 	case c.Type.Equal(oidEncrypted):
-		var safe encryptedSafe
-		if err = unmarshalExact(c.Content.Bytes, &safe); err == nil {
-			data, err = decrypt(safe.Content.Algorithm, safe.Content.Data, password)
-		}
+		data, err = decryptSafe(c.Content.Bytes, password)
 	default:
 		err = fmt.Errorf("part of the file is encrypted with a certificate (%v), which is not supported", c.Type)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return bags, unmarshalExact(data, &bags)
+	err = unmarshal(data, &bags)
+	return bags, err
+}
+
+func decryptSafe(der []byte, password string) ([]byte, error) {
+	var safe encryptedSafe
+	if err := unmarshal(der, &safe); err != nil {
+		return nil, err
+	}
+	data, err := implicitOctets(safe.Content.Data)
+	if err != nil {
+		return nil, err
+	}
+	return decrypt(safe.Content.Algorithm, data, password)
 }
 
 // A bagEntry is a certificate or key with the attributes of its bag.
@@ -148,7 +148,7 @@ func unpack(bags []bag) (*store, error) {
 		switch {
 		case b.Kind.Equal(oidCertificate):
 			var c certificateBag
-			if err := unmarshalExact(b.Value.Bytes, &c); err != nil {
+			if err := unmarshal(b.Value.Bytes, &c); err != nil {
 				return nil, err
 			}
 			if cert := s.certificate(f.alias, c.Data); cert != nil {
@@ -157,11 +157,7 @@ func unpack(bags []bag) (*store, error) {
 				certs = append(certs, f)
 			}
 		case b.Kind.Equal(oidEncryptedKey):
-			var encrypted encryptedKey
-			if err := unmarshalExact(b.Value.Bytes, &encrypted); err != nil {
-				return nil, err
-			}
-			f.open = encrypted.open
+			f.open = func(password string) (any, error) { return openEncrypted(b.Value.Bytes, password) }
 			keys = append(keys, f)
 		case b.Kind.Equal(oidKey):
 			f.open = func(string) (any, error) { return parseKey(b.Value.Bytes) }
@@ -193,7 +189,7 @@ func (b *bag) parseAttributes() (f bagEntry) {
 		}
 		switch {
 		case a.Name.Equal(oidAlias):
-			f.alias, _ = bmpString.NewDecoder().String(string(value.Bytes)) // the decoder accepts any bytes
+			f.alias, _ = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder().String(string(value.Bytes)) // the decoder accepts any bytes
 		case a.Name.Equal(oidKeyID):
 			f.id = value.Bytes
 		case a.Name.Equal(oidTrusted):

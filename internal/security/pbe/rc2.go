@@ -1,12 +1,13 @@
-package keystore
+package pbe
 
 import (
+	"crypto/cipher"
 	"encoding/binary"
 	"math/bits"
 )
 
-// An rc2 decrypts RC2 [RFC 2268], which Java and openssl used to encrypt certificates until 2021.
-// The cipher is implemented here because no library exports it. Only decryption is needed.
+// An rc2 is a key of RC2 [RFC 2268], which Java and openssl used to encrypt certificates until 2021.
+// The cipher is implemented here because no library exports it.
 type rc2 [64]uint16
 
 const rc2Block = 8
@@ -22,7 +23,7 @@ const pi = "\xd9\x78\xf9\xc4\x19\xdd\xb5\xed\x28\xe9\xfd\x79\x4a\xa0\xd8\x9d\xc6
 	"\x0d\x38\x34\x1b\xab\x33\xff\xb0\xbb\x48\x0c\x5f\xb9\xb1\xcd\x2e\xc5\xf3\xdb\x47\xe5\xa5\x9c\x77\x0a\xa6\x20\x68\xfe\x7f\xc1\xad"
 
 // newRC2 expands a key. The effective key length is the full length of key.
-func newRC2(key []byte) *rc2 {
+func newRC2(key []byte) (cipher.Block, error) {
 	var l [128]byte
 	n := copy(l[:], key)
 	for i := n; i < len(l); i++ {
@@ -36,39 +37,64 @@ func newRC2(key []byte) *rc2 {
 	for i := range k {
 		k[i] = binary.LittleEndian.Uint16(l[2*i:])
 	}
-	return k
+	return k, nil
 }
 
 // BlockSize returns the block size in bytes.
 func (k *rc2) BlockSize() int { return rc2Block }
 
-// Decrypt decrypts a block.
-func (k *rc2) Decrypt(dst, src []byte) {
-	var r [4]uint16
-	for i := range r {
-		r[i] = binary.LittleEndian.Uint16(src[2*i:])
-	}
-	next := len(k) - 1
-	mix := func(times int) {
-		for range times {
-			for i := 3; i >= 0; i-- {
-				a, b, c := r[(i+3)%4], r[(i+2)%4], r[(i+1)%4]
-				r[i] = bits.RotateLeft16(r[i], -[]int{1, 2, 3, 5}[i]) - k[next] - a&b - ^a&c
-				next--
-			}
+// rotations are the distances by which a round rotates each word.
+var rotations = [4]int{1, 2, 3, 5}
+
+// mashes reports whether a mashing step precedes a round.
+func mashes(round int) bool { return round == 5 || round == 11 }
+
+// Encrypt encrypts a block.
+func (k *rc2) Encrypt(dst, src []byte) {
+	r := loadWords(src)
+	for round := range 16 {
+		for i := 0; i < 4 && mashes(round); i++ {
+			r[i] += k[r[(i+3)%4]&63]
+		}
+		for i := range r {
+			r[i] = bits.RotateLeft16(r[i]+k[4*round+i]+r.choice(i), rotations[i])
 		}
 	}
-	mash := func() {
+	r.store(dst)
+}
+
+// Decrypt decrypts a block.
+func (k *rc2) Decrypt(dst, src []byte) {
+	r := loadWords(src)
+	for round := 15; round >= 0; round-- {
 		for i := 3; i >= 0; i-- {
+			r[i] = bits.RotateLeft16(r[i], -rotations[i]) - k[4*round+i] - r.choice(i)
+		}
+		for i := 3; i >= 0 && mashes(round); i-- {
 			r[i] -= k[r[(i+3)%4]&63]
 		}
 	}
-	mix(5)
-	mash()
-	mix(6)
-	mash()
-	mix(5)
+	r.store(dst)
+}
+
+// words are the four parts of a block.
+type words [4]uint16
+
+func loadWords(block []byte) (r words) {
 	for i := range r {
-		binary.LittleEndian.PutUint16(dst[2*i:], r[i])
+		r[i] = binary.LittleEndian.Uint16(block[2*i:])
 	}
+	return r
+}
+
+func (r *words) store(block []byte) {
+	for i := range r {
+		binary.LittleEndian.PutUint16(block[2*i:], r[i])
+	}
+}
+
+// choice returns the term that the other three words contribute to word i.
+func (r *words) choice(i int) uint16 {
+	a, b, c := r[(i+3)%4], r[(i+2)%4], r[(i+1)%4]
+	return a&b + ^a&c
 }

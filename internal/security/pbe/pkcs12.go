@@ -1,23 +1,31 @@
-package keystore
+package pbe
 
 import (
+	"crypto/cipher"
 	"hash"
 
 	"golang.org/x/text/encoding/unicode"
 )
 
-// This file derives keys from passwords as PKCS #12 does [RFC 7292 B.2].
+// PKCS12 returns a scheme that derives a key of size bytes, and the initialization vector, as PKCS #12 does.
+func PKCS12(h func() hash.Hash, size int, block func(key []byte) (cipher.Block, error)) Scheme {
+	return func(password string, salt []byte, rounds int) (Key, error) {
+		pw := UTF16(password + "\x00")
+		b, err := block(DerivePKCS12(h, 1, pw, salt, rounds, size))
+		if err != nil {
+			return Key{}, err
+		}
+		return Key{b, DerivePKCS12(h, 2, pw, salt, rounds, b.BlockSize())}, nil
+	}
+}
 
-// bmpString is the encoding of passwords and aliases.
-var bmpString = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-
-// PKCS12Password encodes a password as UTF-16 with a terminating zero.
-func PKCS12Password(password string) []byte {
-	encoded, _ := bmpString.NewEncoder().Bytes([]byte(password + "\x00")) // UTF-16 has every character
+// UTF16 encodes a password as Java's characters. PKCS #12 needs a terminating zero in addition.
+func UTF16(password string) []byte {
+	encoded, _ := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().Bytes([]byte(password)) // UTF-16 has every character
 	return encoded
 }
 
-// DerivePKCS12 returns size bytes of key material: a key for purpose 1, an initialization vector for 2,
+// DerivePKCS12 returns size bytes of key material [RFC 7292 B.2]: a key for purpose 1, an initialization vector for 2,
 // and a MAC key for 3.
 func DerivePKCS12(h func() hash.Hash, purpose byte, password, salt []byte, rounds, size int) []byte {
 	v := h().BlockSize()
