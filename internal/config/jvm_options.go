@@ -5,7 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"github.com/quorate/quorate/internal/base/zone"
 )
 
 // A javaOption is a JVM option that has no effect in Quorate. An option with an empty reason is not
@@ -59,9 +60,7 @@ func (l *loader) options() {
 			l.properties[name] = value
 		}
 	}
-	if zone := l.properties["user.timezone"]; zone != "" {
-		l.zone(zone)
-	}
+	l.timeZone()
 }
 
 // maximumHeap reads -Xmx, which sets the memory limit unless broker.memory is set.
@@ -94,15 +93,19 @@ func javaSize(text string) (int64, bool) {
 	return n << shift, err == nil && n > 0 && n<<shift>>shift == n
 }
 
-func (l *loader) zone(name string) {
-	f := Finding{What: "-Duser.timezone=" + name, Reason: "sets the time zone of the log and of cron schedules"}
-	zone, err := time.LoadLocation(name)
-	if err != nil {
-		f.Verdict, f.Reason, f.option = Ignored, "expected a name such as Europe/Berlin", true
-	} else {
-		l.target.cfg.Zone = zone
+// timeZone reads user.timezone, which takes precedence over TZ. The program has applied TZ when it started.
+func (l *loader) timeZone() {
+	const unknown = "the time zone is unknown: expected a name such as Europe/Berlin, or an offset such as "
+	if name := l.properties["user.timezone"]; name != "" {
+		f := Finding{What: "-Duser.timezone=" + name, Reason: "sets the time zone of the log and of cron schedules"}
+		if l.target.cfg.Zone = zone.Java(name); l.target.cfg.Zone == nil {
+			f.Verdict, f.Reason, f.option = Ignored, unknown+"GMT+8", true
+		}
+		l.report.add(f)
 	}
-	l.report.add(f)
+	if value, _ := l.env("TZ"); l.target.cfg.Zone == nil && zone.Variable(value) == nil {
+		l.report.add(Finding{What: "TZ=" + value, Verdict: Ignored, Reason: unknown + "CST-8", option: true})
+	}
 }
 
 // unusedOptions reports properties that neither the file nor Java would use.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -60,6 +61,18 @@ func TestTimeZoneOfJava(t *testing.T) {
 	cfg, _, err := Load(Sources{Options: []string{"-Duser.timezone=Europe/Berlin"}})
 	if err != nil || cfg.Zone.String() != "Europe/Berlin" {
 		t.Errorf("got %+v, %v", cfg, err)
+	}
+}
+
+func TestUnknownTimeZoneVariable(t *testing.T) {
+	for value, warnings := range map[string]int{"": 0, "CST-8": 0, "Europe/Berlin": 0, "Berlin": 1} {
+		_, report, err := Load(Sources{Environ: []string{"TZ=" + value}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := slices.DeleteFunc(report.Warnings(), func(f Finding) bool { return f.What != "TZ="+value }); len(got) != warnings {
+			t.Errorf("TZ=%s: got %v", value, got)
+		}
 	}
 }
 
