@@ -16,8 +16,8 @@ type jettyClass struct {
 	// wraps is the link that receives the objects among the constructor's arguments. The other arguments are harmless.
 	wraps string
 
-	// harmless lists the properties and methods that cannot restrict access to the console; "*" means all that set
-	// or add a value. Anything else is refused, unless jetty.run or jetty.interpret has consumed it.
+	// harmless says which calls cannot restrict access to the console. It lists properties and methods, and may have
+	// anySetting or plainSettings. Any other call is refused, unless jetty.run or jetty.interpret has consumed it.
 	harmless string
 }
 
@@ -25,18 +25,23 @@ const (
 	builtInServer = "the built-in web server replaces it"
 	ownLimits     = "the console port has its own limits: see docs/reference/limits.md"
 	noFeature     = "the built-in web server does not have this feature"
-	contextCalls  = "logUrlOnStart attribute tempDirectory persistTempDirectory parentLoaderPriority extractWAR displayName configurationDiscovered throwUnavailableOnStartupException " +
-		"maxFormContentSize maxFormKeys welcomeFiles copyWebDir copyWebInf extraClasspath distributable compactPath allowNullPathInfo errorHandler mimeTypes " +
-		"defaultRequestCharacterEncoding defaultResponseCharacterEncoding stopTimeout server"
+
+	anySetting    = "*"      // all calls that set or add a value
+	plainSettings = "plain " // see jetty.isPlainSetting
+	contextCalls  = plainSettings + "attribute tempDirectory configurationDiscovered extractWAR allowNullPathInfo allowNullPathInContext allowDuplicateFragmentNames errorHandler mimeTypes server"
 )
+
+// jettyRestriction matches the words, beyond those of suggestsRestriction, in the properties by which Jetty selects requests,
+// stops serving, or loads files and classes that can restrict access.
+var jettyRestriction = regexp.MustCompile(`\b(hosts?|address(es)?|ports?|targets?|context path|alias(es)?|protocols?|channel|inherit|` +
+	`available|accepting|enabled?|disabled?|dry|only|includes?|excludes?|methods?|` +
+	`resource|war|descriptors?|param(eter)?s?|configuration|class(es)?|filters?|servlets?|handlers?|rules?|constraints?|realm)\b`)
 
 var jettyClasses = []jettyClass{
 	{"JettyServerBean", Honoured, "", "", "jettyPropertiesFile afterPropertiesSet"},
 	{"WebConsolePort ConstraintMapping", Honoured, "", "", ""},
 	{connectorClasses, Honoured, "", "part",
-		"name idleTimeout maxIdleTime acceptors acceptorPriorityDelta acceptQueueSize reuseAddress reusePort soLingerTime stopTimeout acceptedTcpNoDelay " +
-			"acceptedReceiveBufferSize acceptedSendBufferSize requestHeaderSize responseHeaderSize requestBufferSize responseBufferSize headerBufferSize " +
-			"lowResourcesConnections lowResourcesMaxIdleTime statsOn useDirectBuffers shutdownIdleTimeout threadPool confidentialPort defaultProtocol " + tlsHarmless},
+		plainSettings + "reuseAddress reusePort threadPool confidentialPort defaultProtocol " + tlsHarmless},
 	{"SslContextFactory SslContextFactory$Server", Honoured, "", "", tlsHarmless},
 	{"HashLoginService", Honoured, "", "", "name hotReload refreshInterval"},
 	{"JAASLoginService", Honoured, "", "", ""},
@@ -47,27 +52,26 @@ var jettyClasses = []jettyClass{
 	{"IPAccessHandler", Honoured, "", "", "server"},
 	{"HeaderPatternRule", Honoured, "", "", "add"},
 	{"SecuredRedirectHandler", Mapped, "requests over plain HTTP are refused instead of redirected", "handler", "server"},
-	{"ForwardedRequestCustomizer", Mapped, "the addresses in X-Forwarded-For must be allowed as well as the proxy; logs show the proxy", "", "*"},
+	{"ForwardedRequestCustomizer", Mapped, "the addresses in X-Forwarded-For must be allowed as well as the proxy; logs show the proxy", "", anySetting},
 	{"SecureRequestCustomizer", Ignored, "the Host header is not compared with the certificate, and only a HeaderPatternRule sends Strict-Transport-Security", "",
 		"sniHostCheck stsMaxAge stsMaxAgeSeconds stsIncludeSubDomains"},
 	{"WebAppContext", Mapped, "the built-in console replaces the web application", "", contextCalls},
 	{"MethodInvokingFactoryBean MethodInvokingBean", Honoured, "", "", ""},
 
-	{"Server", Mapped, builtInServer, "", "constructor server threadPool requestLog sendServerVersion sendDateHeader " +
-		"stopAtShutdown stopTimeout gracefulShutdown dumpAfterStart dumpBeforeStop tempDirectory attribute errorHandler"},
-	{"HandlerCollection HandlerList ContextHandlerCollection Handler$Sequence", Mapped, builtInServer, "handler", "server dynamic"},
-	{"RewriteHandler", Mapped, builtInServer, "handler", "server rewriteRequestURI rewritePathInfo originalPathAttribute"},
-	{"HttpConfiguration HttpConnectionFactory SslConnectionFactory", Mapped, builtInServer, "part", "*"},
-	{"ResourceHandler", Mapped, builtInServer, "handler", "*"},
+	{"Server", Mapped, builtInServer, "", plainSettings + "constructor server threadPool requestLog attribute errorHandler"},
+	{"HandlerCollection HandlerList ContextHandlerCollection Handler$Sequence", Mapped, builtInServer, "handler", plainSettings + "server"},
+	{"RewriteHandler", Mapped, builtInServer, "handler", plainSettings + "server"},
+	{"HttpConfiguration HttpConnectionFactory SslConnectionFactory", Mapped, builtInServer, "part", anySetting},
+	{"ResourceHandler", Mapped, builtInServer, "handler", anySetting},
 	{"DefaultHandler DefaultIdentityService QueuedThreadPool ScheduledExecutorScheduler ArrayByteBufferPool HttpCompliance UriCompliance CookieCompliance MultiPartCompliance",
-		Mapped, builtInServer, "", "*"},
-	{"ConnectionLimit NetworkConnectionLimit AcceptRateLimit LowResourceMonitor DoSHandler$LeakingBucketTrackerFactory", Ignored, ownLimits, "", "*"},
-	{"DoSHandler ThreadLimitHandler SizeLimitHandler MinimumDataRateHandler QoSHandler", Ignored, ownLimits, "handler", "*"},
+		Mapped, builtInServer, "", anySetting},
+	{"ConnectionLimit NetworkConnectionLimit AcceptRateLimit LowResourceMonitor DoSHandler$LeakingBucketTrackerFactory", Ignored, ownLimits, "", anySetting},
+	{"DoSHandler ThreadLimitHandler SizeLimitHandler MinimumDataRateHandler QoSHandler", Ignored, ownLimits, "handler", anySetting},
 	{"RequestLogHandler NCSARequestLog AsyncNCSARequestLog CustomRequestLog Slf4jRequestLog RequestLogWriter AsyncRequestLogWriter Slf4jRequestLogWriter",
-		Ignored, "there is no request log; the audit log records logins and changes", "", "*"},
-	{"GzipHandler StatisticsHandler GracefulHandler", Ignored, noFeature, "handler", "*"},
-	{"ALPNServerConnectionFactory HTTP2ServerConnectionFactory HTTP2CServerConnectionFactory", Ignored, noFeature, "part", "*"},
-	{"ErrorHandler MBeanContainer", Ignored, noFeature, "", "*"},
+		Ignored, "there is no request log; the audit log records logins and changes", "", anySetting},
+	{"GzipHandler StatisticsHandler GracefulHandler", Ignored, noFeature, "handler", anySetting},
+	{"ALPNServerConnectionFactory HTTP2ServerConnectionFactory HTTP2CServerConnectionFactory", Ignored, noFeature, "part", anySetting},
+	{"ErrorHandler MBeanContainer", Ignored, noFeature, "", anySetting},
 }
 
 // protectingClass matches the names of unknown Java classes that may restrict access to the
@@ -124,7 +128,7 @@ func (j *jetty) reportObjects() {
 			}
 			o.args, o.calls = nil, nil // the server now reaches only the parts that the console shares
 		} else if !runs(o) { // it wraps the console
-			j.refuseUnknownCalls(o, &jettyClass{harmless: contextCalls + " resourceBase war"})
+			j.refuseUnknownCalls(o, &jettyClass{harmless: contextCalls + " resourceBase baseResourceAsString baseResourceAsPath war"})
 		}
 	}
 	inServer := map[*jettyObject]bool{}
@@ -174,8 +178,19 @@ func (j *jetty) changesObject(v jettyValue) bool {
 	return strings.ContainsAny(readingOperation.ReplaceAllString(v.text+v.ref, ""), "(=") && slices.ContainsFunc(j.mentioned(v), isKnown)
 }
 
-func (class *jettyClass) isHarmless(c *jettyCall) bool {
-	if class.harmless == "*" {
+// isPlainSetting reports whether a call gives a text or a number to a property whose name suggests no restriction.
+// Such settings are what new versions of Jetty add, so they are not listed.
+func (j *jetty) isPlainSetting(c *jettyCall) bool {
+	setsValue := c.setter && linkCalls[c.name] == "" && !foreignCall.MatchString(c.name)
+	hasObject := slices.ContainsFunc(c.args, func(v jettyValue) bool { return v.object != nil || j.nameIn(v) != "" })
+	return setsValue && !hasObject && !suggestsRestriction(c.name) && !jettyRestriction.MatchString(asWords(c.name))
+}
+
+func (j *jetty) isHarmless(class *jettyClass, c *jettyCall) bool {
+	if strings.HasPrefix(class.harmless, plainSettings) && j.isPlainSetting(c) {
+		return true
+	}
+	if class.harmless == anySetting {
 		return (c.setter || addingCall.MatchString(c.name)) && linkCalls[c.name] == "" && !foreignCall.MatchString(strings.TrimPrefix(c.name, "httpConfiguration.send"))
 	}
 	return slices.ContainsFunc(strings.Fields(class.harmless), func(name string) bool { return strings.EqualFold(name, c.name) })
@@ -189,8 +204,8 @@ func (j *jetty) refuseUnknownCalls(o *jettyObject, class *jettyClass) {
 		case c.refusal != "":
 			j.refuseCall(o, c, c.refusal)
 		case c.used && c.doubt == "":
-		case !class.isHarmless(c):
-			j.refuseCall(o, c, cmp.Or(c.doubt, "this property or method is "+notSupported))
+		case !j.isHarmless(class, c):
+			j.refuseCall(o, c, cmp.Or(c.doubt, "this property or method is "+notSupported+": remove it"))
 		case class.verdict == Honoured && !slices.ContainsFunc(c.args, func(v jettyValue) bool { return v.text == "" }) && len(c.args) > 0:
 			skipped = append(skipped, c.name)
 		}

@@ -6,45 +6,56 @@ import (
 	"strings"
 )
 
-// networkURIs is the attribute and the element of <broker> that list the URIs of network connectors.
-const networkURIs = "networkConnectorURIs"
+// These attributes and elements of <broker> list the URIs of connectors that have default settings.
+const (
+	networkURIs   = "networkConnectorURIs"
+	transportURIs = "transportConnectorURIs"
+)
 
-// uriConnectors adds a network connector with default settings for each URI in
-// networkConnectorURIs. It runs after <networkConnectors> has been read, so that the connectors in
-// that element keep their names. Their durable subscriptions depend on those names.
+// uriConnectors adds the connectors in networkURIs and transportURIs. It runs after <networkConnectors> has been read,
+// so that the connectors in that element keep their names. Their durable subscriptions depend on those names.
 func (l *loader) uriConnectors(broker *element) {
-	for _, a := range broker.attrs {
-		if a.name != networkURIs {
-			continue
-		}
-		if bean := l.referredBean(a.value); bean != nil && l.use(bean) {
-			l.addURIConnectors(a.line, values(bean)...)
-		} else {
-			l.addURIConnectors(a.line, a.value)
-		}
-	}
-	for _, c := range broker.children {
-		if c.name != networkURIs {
-			continue
-		}
-		l.addURIConnectors(c.line, values(c)...)
-		for _, ref := range c.children {
-			if bean := l.beansByID[ref.attr("bean")+ref.attr("local")]; ref.name == "ref" && bean != nil && l.use(bean) {
-				l.addURIConnectors(ref.line, values(bean)...)
+	l.eachURI(broker, networkURIs, func(uri attribute) {
+		name := attribute{name: "name", value: l.unusedNetworkName(), line: uri.line}
+		l.network(&element{name: "networkConnector", line: uri.line, attrs: []attribute{uri, name}}, pathNetwork)
+	})
+	l.eachURI(broker, transportURIs, func(uri attribute) {
+		l.connector(&element{name: "transportConnector", line: uri.line, attrs: []attribute{uri}}, pathConnector)
+	})
+}
+
+// eachURI calls add for each URI in a property of the broker.
+func (l *loader) eachURI(broker *element, property string, add func(uri attribute)) {
+	read := func(line int, lists ...string) {
+		for _, list := range lists {
+			l.checkDoubtfulURI(line, property, list)
+			if expanded, err := l.expand(list); err == nil { // if expansion fails, add reports the error
+				list = expanded
+			}
+			for _, uri := range splitURIs(list) {
+				add(attribute{name: "uri", value: uri, line: line})
 			}
 		}
 	}
-}
-
-func (l *loader) addURIConnectors(line int, lists ...string) {
-	for _, list := range lists {
-		l.checkDoubtfulURI(line, networkURIs, list)
-		if expanded, err := l.expand(list); err == nil { // if expansion fails, loader.network reports the error
-			list = expanded
+	for _, a := range broker.attrs {
+		if a.name != property {
+			continue
 		}
-		for _, uri := range splitURIs(list) {
-			attrs := []attribute{{name: "uri", value: uri, line: line}, {name: "name", value: l.unusedNetworkName(), line: line}}
-			l.network(&element{name: "networkConnector", line: line, attrs: attrs}, pathNetwork)
+		if bean := l.referredBean(a.value); bean != nil && l.use(bean) {
+			read(a.line, values(bean)...)
+		} else {
+			read(a.line, a.value)
+		}
+	}
+	for _, c := range broker.children {
+		if c.name != property {
+			continue
+		}
+		read(c.line, values(c)...)
+		for _, ref := range c.children {
+			if bean := l.beansByID[ref.attr("bean")+ref.attr("local")]; ref.name == "ref" && bean != nil && l.use(bean) {
+				read(ref.line, values(bean)...)
+			}
 		}
 	}
 }

@@ -29,6 +29,8 @@ const (
 	noJMX               = "there is no JMX port, and Jolokia serves all MBeans to the console's users: restrict them in jolokia-access.xml"
 	unsupportedSecurity = "this security setting is not supported, and ignoring it would leave the broker unprotected"
 	noTransactionCount  = "this limit is not supported: --transaction-limit limits the size of a transaction"
+	noDatabase          = "database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"
+	noStatistic         = "there is no such statistic"
 	indexTuning         = "it tunes the index of LevelDB or KahaDB, which Quorate does not use"
 )
 
@@ -49,9 +51,9 @@ func init() { // avoids an initialization cycle: the enter functions refer to th
 		pathMultiKahaDB + "/locker":                      ignored(noStandby),
 		pathAdapters + "/amqPersistenceAdapter":          {verdict: Mapped, leaf: true, reason: "a single node with Quorate's store in the data directory; ActiveMQ's files are not read"},
 		pathAdapters + "/kahaPersistenceAdapter":         {verdict: Mapped, leaf: true, reason: "a single node with Quorate's store in the data directory; ActiveMQ's files are not read"},
-		pathAdapters + "/jdbcPersistenceAdapter":         refused("database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"),
-		pathAdapters + "/journaledJDBC":                  refused("database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"),
-		pathAdapters + "/jdbc":                           refused("database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"),
+		pathAdapters + "/jdbcPersistenceAdapter":         refused(noDatabase),
+		pathAdapters + "/journaledJDBC":                  refused(noDatabase),
+		pathAdapters + "/jdbc":                           refused(noDatabase),
 		pathReplicated + "/locker":                       ignored("the replicated log elects the master; there is no lock"),
 		pathLevelDB + "/locker":                          ignored(noStandby),
 		pathKahaDB + "/locker":                           ignored(noStandby),
@@ -75,12 +77,11 @@ func init() { // avoids an initialization cycle: the enter functions refer to th
 		"broker/services":                   ignored("Java beans cannot be loaded"),
 		"broker/ioExceptionHandler":         ignored("a node with a failed disk leaves the cluster automatically"),
 		"broker/plugins":                    honoured((*loader).attributesAndChildren),
-		"broker/persistenceFactory":         refused("unknown stores cannot be loaded; use a persistenceAdapter"),
+		"broker/persistenceFactory":         honoured((*loader).persistenceFactory),
 		"broker/persistenceFactories":       refused("unknown stores cannot be loaded; use a persistenceAdapter"),
 		"broker/messageAuthorizationPolicy": refused(unsupportedSecurity),
 		"broker/tempDataStore":              ignored("non-persistent messages spill into the store's directory"),
 		"broker/jobSchedulerStore":          ignored("scheduled messages are kept in the replicated store"),
-		"broker/transportConnectorURIs":     ignored("use transportConnectors"),
 		"broker/dataDirectoryFile":          refused("ignoring it would change the location of the store: use the dataDirectory attribute"),
 
 		"broker/plugins/traceBrokerPathPlugin":      ignored(notYet),
@@ -97,6 +98,7 @@ func init() { // avoids an initialization cycle: the enter functions refer to th
 		"broker/plugins/ref":                        refused("the referenced bean is not defined, and it may be a security setting"),
 
 		pathConnector + "/messageAuthorizationPolicy": refused(unsupportedSecurity),
+		pathConnector + "/sslContext":                 refused("not supported, and the port would trust other certificates: use the broker's <sslContext>"),
 	}
 	maps.Copy(elements, messagingElements())
 	maps.Copy(attributes, messagingAttributes)
@@ -158,6 +160,11 @@ var attributes = map[string]rule{
 	pathBroker + "@brokerId":                               ignored("each node keeps its own identity in its store"),
 	pathBroker + "@destroyApplicationContextOnStop":        ignored("there are no Java beans to destroy"),
 	pathBroker + "@useLoggingForShutdownErrors":            ignored("errors are always logged"),
+
+	pathBroker + "@connectionTakeoverTimeout":                    ignored("the broker itself closes the previous connection of a client that reconnects"),
+	pathBroker + "@invalidTransactionIdStatisticEnabled":         ignored(noStatistic),
+	pathBroker + "@invalidXATransactionOwnerIdStatisticEnabled":  ignored(noStatistic),
+	pathBroker + "@openTransactionLimitExceededStatisticEnabled": ignored(noStatistic),
 
 	pathReplicated + "@failoverProducersAuditDepth": ignored("duplicate detection always tracks 2048 messages per producer, on every node"),
 	pathReplicated + "@maxFailoverProducersToTrack": ignored("duplicate detection tracks a fixed number of producers, the same on every node"),

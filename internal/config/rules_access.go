@@ -27,6 +27,9 @@ func accessElements() map[string]rule {
 		pathPermissions + "/authorizationEntries":              group(),
 		pathPermissions + "/defaultEntry":                      group(),
 		pathPermissions + "/tempDestinationAuthorizationEntry": honoured((*loader).temporaryPermissions),
+		pathPlugins + "/wildcardAuthorizationPlugin": refused("not supported, so users could use the wildcards and lists that it forbids. " +
+			"Remove it, and limit each user with authorizationPlugin, whose permissions apply to every destination that a wildcard or a list reaches"),
+
 		pathDirectory: honoured((*loader).ldapAuthorizationMap),
 		pathAuthorization + "/map/lDAPAuthorizationMap":   refused("not supported: use cachedLDAPAuthorizationMap"),
 		pathAuthorization + "/map/simpleAuthorizationMap": refused("not supported: use authorizationMap"),
@@ -41,7 +44,7 @@ var accessAttributes = map[string]rule{
 	pathDual + "@discoverLoginConfig":         ignored(alwaysLookedFor),
 
 	pathBroker + "@connectionTakeoverSameUserOnly":                  mapped("with logins, only the same user can replace a connection"),
-	pathBroker + "@invalidConnectionUserIdTakeoverStatisticEnabled": ignored("there is no such statistic"),
+	pathBroker + "@invalidConnectionUserIdTakeoverStatisticEnabled": ignored(noStatistic),
 	pathBroker + "@scopeXaTransactionsByUser": {verdict: Refused, unless: []string{"false"},
 		reason: "another user can complete a prepared transaction if that user has the permissions for all its operations: remove this attribute, and restrict the permissions"},
 

@@ -17,7 +17,7 @@ var internals = map[string]string{
 	pathConnector:                          `brokerInfo brokerService discoveryAgent publishedAddressPolicy server taskRunnerFactory`,
 	pathReplicated:                         `brokerService scheduledThreadPoolExecutor usageManager`,
 	pathLevelDB:                            `brokerService scheduledThreadPoolExecutor transactionIdTransformer usageManager`,
-	pathKahaDB:                             `brokerService scheduledThreadPoolExecutor transactionIdTransformer usageManager`,
+	pathKahaDB:                             `brokerService dataFileFactory scheduledThreadPoolExecutor transactionIdTransformer usageManager`,
 	pathMultiKahaDB:                        `brokerName brokerService scheduledThreadPoolExecutor transactionStore usageManager`,
 	pathRedeliveryPlugin:                   `adminConnectionContext next`,
 	pathStamp:                              `adminConnectionContext next`,
@@ -46,6 +46,7 @@ var internals = map[string]string{
 const kahaTuning = `archiveCorruptedIndex brokerName checkpointInterval cleanupInterval cleanupOnStop compactAcksAfterNoGC compactAcksIgnoresStoreGrowth
 	databaseLockedWaitDelay enableAckCompaction enableIndexDiskSyncs enableIndexPageCaching enableIndexRecoveryFile enableIndexWriteAsync
 	enableSubscriptionStatistics failIfDatabaseIsLocked failoverProducersAuditDepth forceRecoverIndex indexCacheSize indexLFUEvictionFactor indexWriteBatchSize
+	indexCompactionStrategy maxFreePageCompactionRatio minFreePageCompactionRatio
 	journalMaxWriteBatchSize lockKeepAlivePeriod locker maxAsyncJobs maxFailoverProducersToTrack preallocationScope preallocationStrategy
 	purgeRecoveredXATransactions purgeRecoveredXATransactionStrategy setForceRecoverIndex storeOpenWireVersion rewriteOnRedelivery stopOnError useIndexLFRUEviction useLock useLocker`
 
@@ -67,6 +68,11 @@ func internalRules(elements, attributes map[string]rule) {
 	}
 	for _, path := range under(networkLists, "/queue@DLQ", "/topic@DLQ", "/queue@properties", "/topic@properties") {
 		attributes[path] = ignored(noObject)
+	}
+	for _, strategy := range []string{evictOldest, "oldestMessageWithLowestPriorityEvictionStrategy", "uniquePropertyMessageEvictionStrategy"} {
+		for _, name := range []string{"evictExpiredMessagesHighWatermark", "expiryCheckEnabled"} {
+			attributes[pathEviction+"/"+strategy+"@"+name] = ignored("expired messages are detected at dispatch")
+		}
 	}
 	for name := range strings.FieldsSeq(kahaTuning) {
 		attributes[pathKahaDB+"@"+name] = ignored(kahaSetting)

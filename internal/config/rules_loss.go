@@ -16,8 +16,10 @@ func lossRules(elements, attributes map[string]rule) {
 	}
 	elements[pathPolicyMap+"/entries"] = readAs(pathPolicyMap + "/policyEntries")
 	elements[pathRedeliveryMap+"/entries"] = readAs(pathRedeliveryMap + "/redeliveryPolicyEntries")
-	elements[pathBroker+"/"+networkURIs] = rule{verdict: Honoured, leaf: true} // uriConnectors reads the content
-	attributes[pathBroker+"@"+networkURIs] = rule{verdict: Honoured}
+	for _, list := range []string{networkURIs, transportURIs} {
+		elements[pathBroker+"/"+list] = rule{verdict: Honoured, leaf: true} // uriConnectors reads the content
+		attributes[pathBroker+"@"+list] = rule{verdict: Honoured}
+	}
 	elements["broker/jmsBridgeConnectors"] = rule{silent: true, enter: (*loader).jmsBridges}
 	elements[pathChain] = honoured((*loader).interceptorChain)
 	for _, list := range chainLists {

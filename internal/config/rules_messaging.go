@@ -127,6 +127,7 @@ var messagingAttributes = map[string]rule{
 	pathPolicy + "@usePrefetchExtension":              ignored(notYet),
 	pathPolicy + "@useCache":                          ignored("recent messages are always in memory"),
 	pathPolicy + "@gcWithNetworkConsumers":            ignored("a destination that another broker consumes from is not inactive"),
+	pathPolicy + "@gcWithOnlyWildcardConsumers":       ignored("it does not change which destinations are inactive"),
 	pathPolicy + "@messageGroupMapFactoryType":        mapped(groupMap),
 	pathPolicy + "@maxAuditDepth":                     ignored(duplicates),
 	pathPolicy + "@maxQueueAuditDepth":                ignored(duplicates),
@@ -159,12 +160,9 @@ var messagingAttributes = map[string]rule{
 	pathIndividual + "@maxProducersToAudit": ignored(duplicates),
 	pathDiscarding + "@*":                   ignored("this strategy keeps no messages"),
 
-	pathEviction + "/" + evictOldest + "@evictExpiredMessagesHighWatermark":                             ignored("expired messages are detected at dispatch"),
-	pathEviction + "/oldestMessageWithLowestPriorityEvictionStrategy@evictExpiredMessagesHighWatermark": ignored("expired messages are detected at dispatch"),
-	pathEviction + "/uniquePropertyMessageEvictionStrategy@evictExpiredMessagesHighWatermark":           ignored("expired messages are detected at dispatch"),
-	pathRecovery + "/" + recoverBytes + "@useSharedBuffer":                                              ignored("message bodies are never held in memory twice"),
-	pathSlowDispatch + "@name": ignored("it has no effect on the broker"),
-	pathSlowAck + "@name":      ignored("it has no effect on the broker"),
+	pathRecovery + "/" + recoverBytes + "@useSharedBuffer": ignored("message bodies are never held in memory twice"),
+	pathSlowDispatch + "@name":                             ignored("it has no effect on the broker"),
+	pathSlowAck + "@name":                                  ignored("it has no effect on the broker"),
 
 	pathRedelivery + "@queue":                     {verdict: Honoured},
 	pathRedelivery + "@topic":                     {verdict: Honoured},

@@ -58,6 +58,7 @@ var networkAttributes = map[string]rule{
 	pathNetwork + "@objectName":                     ignored(noView),
 	pathNetwork + "@clientIdToken":                  ignored("client ids always have ActiveMQ's default format"),
 	pathNetwork + "@useBrokerNamesAsIdSeed":         ignored("identifiers are always generated"),
+	pathNetwork + "@useBrokerNameAsIdSees":          ignored("identifiers are always generated"), // the schema's spelling
 	pathNetwork + "@brokerName":                     ignored("brokerName on <broker> applies"),
 	pathNetwork + "@brokerURL":                      ignored("the broker's URL is taken from its transport connector"),
 	pathNetwork + "@localUri":                       ignored("the bridge always runs inside this broker"),

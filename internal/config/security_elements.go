@@ -10,7 +10,7 @@ import (
 var securityElements = map[string]bool{
 	"simpleauthenticationplugin": true, "authenticationuser": true, "jaasauthenticationplugin": true, "jaascertificateauthenticationplugin": true, "jaasdualauthenticationplugin": true,
 	"authorizationplugin": true, "authorizationmap": true, "authorizationentry": true, "tempdestinationauthorizationentry": true, "simpleauthorizationmap": true,
-	"cachedldapauthorizationmap": true, "ldapauthorizationmap": true, "messageauthorizationpolicy": true, "shiroplugin": true,
+	"cachedldapauthorizationmap": true, "ldapauthorizationmap": true, "messageauthorizationpolicy": true, "shiroplugin": true, "wildcardauthorizationplugin": true,
 }
 
 // securityClass matches ActiveMQ's authentication and authorization classes.

@@ -37,7 +37,7 @@ func TestCriticalNamesAreNotIgnored(t *testing.T) {
 
 		`<broker persistenceAdapter="#db"/><jdbcPersistenceAdapter id="db"/>`: `database stores are not supported`,
 		`<broker persistenceAdapter="#db"/>`:                                  `write <persistenceAdapter> as an element`,
-		`<broker persistenceFactory="#db"/>`:                                  `unknown stores cannot be loaded`,
+		`<broker persistenceFactory="#db"/>`:                                  `the referenced bean is not defined`,
 		`<broker><kahaDB directory="x"/></broker>`:                            `it belongs in <persistenceAdapter>`,
 		`<broker><ReplicatedLevelDB/></broker>`:                               `it belongs in <persistenceAdapter>`,
 		`<broker><persistenceAdapter><kahaDB/></persistenceAdapter><persistenceAdapter><levelDB/></persistenceAdapter></broker>`: `a second persistence adapter`,
