@@ -77,6 +77,24 @@ func WithoutHopFilters(text string) string {
 	return strings.TrimSpace(text) // a line break precedes the filters if the selector ends with a comment
 }
 
+// maxPortableSelector is below the 32 KiB of a string in OpenWire, so that a bridge can add its filters.
+const maxPortableSelector = 31 << 10
+
+// PortableSelector returns a selector as other brokers and the selector cache learn it. One that OpenWire cannot
+// carry becomes the empty selector, which asks for more messages and so loses none.
+func PortableSelector(text string) string {
+	n := len(text)
+	for i := 0; i < len(text) && n <= maxPortableSelector; i++ {
+		if text[i] == 0 || text[i] >= 0xf0 { // Java's form of UTF-8 takes up to two more bytes
+			n += 2
+		}
+	}
+	if n > maxPortableSelector {
+		return ""
+	}
+	return text
+}
+
 // OwnerKey is the property of a temporary destination's advisory that identifies the user of its owner. The value is a
 // long that is equal at all brokers. A mirror has the value of its original. A broker without logins sets none.
 const OwnerKey = "ownerKey"

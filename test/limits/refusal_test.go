@@ -45,7 +45,7 @@ func TestRefusal(t *testing.T) {
 		{"queues with a message", limits.Destinations, "maxDestinations", stompFrames(never, "SEND", "persistent:false", "destination:/queue/q.#")},
 		{"destinations with long names", limits.Destinations / 17, "maxDestinations", stompFrames(never, "SEND", "persistent:false", "destination:/queue/#"+longName)},
 		{"OpenWire sessions", int(limits.StateMemory.Base) / limits.StateBytes, "sessions", openWireCommands(never, openWireSession)},
-		{"AMQP sessions", 1000, "resource-limit-exceeded", amqpSenders(1, never)},
+		{"AMQP sessions", 1 << 15, "channel.max", amqpSenders(1, never)},
 		{"AMQP links of a session", 10_000, "resource-limit-exceeded", amqpSenders(never, never)},
 		{"AMQP links of a connection", limits.ConnectionProducers, "ProducersAllowed", amqpSenders(1000, never)},
 		{"AMQP links of the broker", limits.Producers, "maxProducers", amqpSenders(1000, 10_000)},

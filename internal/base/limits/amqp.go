@@ -8,7 +8,7 @@ var amqp = []Limit{
 	{Resource: "Nesting of values", Scope: "frame", Source: "codec/amqp.maxDepth",
 		Beyond: "`amqp:decode-error`."},
 	{Resource: "Sessions", Scope: "connection", Source: "protocol/amqp.maxSessions",
-		Beyond: "The connection is closed with `amqp:resource-limit-exceeded`."},
+		Beyond: "The client learns the limit as `channel-max`. A session beyond it closes the connection."},
 	{Resource: "Links", Scope: "session", Source: "protocol/amqp.maxLinks",
 		Beyond: "The session ends with `amqp:resource-limit-exceeded`."},
 	{Resource: "Open transactions", Scope: "connection", Source: "protocol/amqp.maxTransactions",

@@ -171,7 +171,7 @@ func (p *properties) consumer(s *subscription) {
 	spec := &s.spec
 	p.text("consumerId", s.ID())
 	p.text("queueFilter", s.queueFilter(s.conn.Principal.Load()))
-	p.text("selector", spec.Selector)
+	p.text("selector", broker.PortableSelector(spec.Selector))
 	p.text("subscriptionName", spec.DurableName)
 	if spec.Group != "" || spec.IsDurable() && spec.DurableName == "" { // clientId and subscriptionName do not identify the subscription
 		p.text("subscriptionOwner", s.owner())

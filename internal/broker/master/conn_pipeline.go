@@ -249,7 +249,7 @@ func storeError(op string, err error) error {
 		return &broker.Error{Kind: broker.KindUnknown, Op: op, Err: err}
 	case errors.Is(err, store.ErrRefused):
 		return &broker.Error{Kind: broker.KindNotMaster, Op: op, Err: err}
-	case errors.Is(err, store.ErrTooLarge):
+	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrLevel):
 		return &broker.Error{Kind: broker.KindResourceLimit, Op: op, Err: err}
 	}
 	return &broker.Error{Kind: broker.KindInternal, Op: op, Err: err}

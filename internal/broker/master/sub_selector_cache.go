@@ -199,7 +199,10 @@ func (c *selectorCache) consumerAdded(l *source) {
 		return
 	}
 	cfg, sel := &c.master.cfg.SelectorCache, l.sub.selector
-	text := sel.String()
+	text := broker.PortableSelector(sel.String())
+	if text == "" {
+		sel = nil
+	}
 	// A cached selector keeps its hop filters, or the queue would receive copies that the bridge cannot forward.
 	own := broker.WithoutHopFilters(text)
 	cache := cfg.Enabled && !(cfg.IgnoreWildcards && hasLikeWildcard(own))

@@ -23,7 +23,7 @@ type Limits struct {
 
 // Default returns ActiveMQ's limits, and an additional limit on the total size of the headers.
 func Default() Limits {
-	return Limits{Command: 1 << 10, Line: 10 << 10, Headers: 1000, Head: 64 << 10, Body: 100 << 20}
+	return Limits{Command: 1 << 10, Line: 10 << 10, Headers: 1000, Head: 256 << 10, Body: 100 << 20}
 }
 
 // Login returns the limits for a peer that has not logged in. They allow a token of 16 KiB as the passcode.

@@ -5,19 +5,25 @@ package selector
 // the evaluating goroutine also serves other consumers.
 const maxWork = 4 << 20
 
+// maxString limits the strings that a function reads or builds, in bytes.
+const maxString = 16 << 10
+
+// bytesPerRead is the length of a property for which one use costs one unit of work. The use may compare or search all of it.
+const bytesPerRead = 64
+
 // An evaluation holds the state of one call to Match.
 type evaluation struct {
 	get  func(name string) any
 	left int // remaining work budget; negative once exceeded
 
 	asActiveMQ bool // see Selector.MayMatch
-	overlong   bool // a string was unknown because of maxText
+	overlong   bool // a string was unknown because of maxString
 }
 
 // fits reports whether a function may read or build a string of n bytes.
 func (e *evaluation) fits(n int) bool {
-	e.overlong = e.overlong || n > maxText
-	return n <= maxText
+	e.overlong = e.overlong || n > maxString
+	return n <= maxString
 }
 
 // spend deducts work from the budget and reports whether the budget was sufficient.

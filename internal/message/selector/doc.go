@@ -57,9 +57,10 @@
 //
 // # Limits
 //
-// A selector has at most 16 KiB of text and 200 levels of nesting. In the worst case, LIKE takes
-// time proportional to the pattern length times the value length. A pattern may have at most 32
-// underscores between two percent signs, and a selector at most 256 such underscores in total.
+// A selector has at most 1 MiB of text, 2,000 levels of nesting, and 65,536 operators and operands. The strings of IN,
+// and those of adjacent terms such as a = 'x' OR a = 'y', form one operand. In the worst case, LIKE takes time
+// proportional to the pattern length times the value length. A pattern may have at most 256 underscores between two
+// percent signs.
 //
 // Regular expressions must be literals and use Go's syntax (linear time, no backreferences). A
 // string longer than 16 KiB that a selector builds or passes to a function is unknown. If the

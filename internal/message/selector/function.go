@@ -17,7 +17,7 @@ type function struct {
 // functions maps upper-case names to functions. Names in a selector are case-insensitive.
 var functions = map[string]function{
 	"INLIST":   {opInList, 2, 2, 0, "INLIST(list, value)"},
-	"MAKELIST": {opMakeList, 1, maxText, 0, "MAKELIST(value, ...)"},
+	"MAKELIST": {opMakeList, 1, maxNodes, 0, "MAKELIST(value, ...)"},
 	"REGEX":    {opRegex, 2, 2, 0, "REGEX('expression', value)"},
 	"REPLACE":  {opReplace, 3, 3, 1, "REPLACE(value, 'expression', 'replacement')"},
 	"SPLIT":    {opSplit, 2, 3, 1, "SPLIT(value, 'expression', limit)"},

@@ -100,7 +100,8 @@ func (n *node) required(cost func(equality) int) (oneOf []equality, sum int) {
 
 // equalities returns the alternatives of n if it compares a property with literals by = or IN.
 func (n *node) equalities() (all []equality) {
-	if n.op != opEqual && n.op != opIn {
+	isSet := n.op == opIn || n.op == opOneOf
+	if n.op != opEqual && !isSet {
 		return nil
 	}
 	property, other := n.args[0], n.args[len(n.args)-1]
@@ -109,7 +110,7 @@ func (n *node) equalities() (all []equality) {
 	}
 	switch name := property.name(); {
 	case property.op != opProperty || name == brokerPath:
-	case n.op == opIn && len(n.set) <= maxKeys:
+	case isSet && len(n.set) <= maxKeys:
 		for _, s := range n.set {
 			all = append(all, equality{name, keyOf(name, str(s))})
 		}

@@ -7,10 +7,7 @@ import (
 
 // maxUnderscores limits the underscores between two percent signs of a LIKE pattern, because each
 // may have to be tried at every position of a value.
-const maxUnderscores = 32
-
-// maxTotalUnderscores limits the underscores between percent signs in all patterns of a selector.
-const maxTotalUnderscores = 256
+const maxUnderscores = 256
 
 // A pattern is a compiled LIKE pattern, split into segments at its percent signs. The first segment
 // must match at the start of a value, and the last at the end. Each segment between them is matched
@@ -58,7 +55,7 @@ func compileLike(s string, escape rune) *pattern {
 	}
 	flush()
 	p.segments = append(p.segments, seg)
-	if most, _ := p.underscores(); most > 0 {
+	if most := p.underscores(); most > 0 {
 		p.work = 4 * (1 + most)
 	}
 	return p
@@ -66,9 +63,8 @@ func compileLike(s string, escape rune) *pattern {
 
 func isEscapable(r, escape rune) bool { return r == '%' || r == '_' || r == escape }
 
-// underscores counts the underscores between percent signs. It returns the highest count in one
-// segment, and the total.
-func (p *pattern) underscores() (most, all int) {
+// underscores returns the highest number of underscores between two percent signs.
+func (p *pattern) underscores() (most int) {
 	for _, seg := range p.segments[min(1, len(p.segments)-1) : len(p.segments)-1] {
 		n := 0
 		for _, part := range seg {
@@ -76,9 +72,9 @@ func (p *pattern) underscores() (most, all int) {
 				n++
 			}
 		}
-		most, all = max(most, n), all+n
+		most = max(most, n)
 	}
-	return most, all
+	return most
 }
 
 // truth evaluates LIKE for v. A value that is set but is not a string never matches.

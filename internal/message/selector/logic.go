@@ -75,6 +75,8 @@ func (n *node) truth(e *evaluation) truth {
 		return truthOf(n.args[0].value(e).kind == unset)
 	case opIn:
 		return n.in(n.args[0].value(e))
+	case opOneOf:
+		return n.oneOf(n.args[0].value(e), e)
 	case opLike:
 		return n.like.truth(n.args[0].value(e), e)
 	case opRegex:

@@ -32,6 +32,7 @@ const (
 	opNotBetween
 	opIsNull
 	opIn
+	opOneOf // name = 'a' OR name = 'b', which differs from IN for a value that is no string
 	opLike
 	opRegex
 	opInList
@@ -56,7 +57,7 @@ type node struct {
 
 // detail has the fields that few nodes need.
 type detail struct {
-	set   []string    // for opIn; sorted
+	set   []string    // for opIn and opOneOf; sorted
 	like  *pattern    // for opLike
 	regex *expression // for opRegex, opReplace and opSplit
 }
@@ -80,6 +81,9 @@ func (n *node) value(e *evaluation) value {
 		v := valueOf(e.get(n.name()))
 		if v.kind == unset && n.name() == brokerPath {
 			return str("null")
+		}
+		if !e.spend(len(v.s) / bytesPerRead) {
+			return value{}
 		}
 		return v
 	case opNegate:

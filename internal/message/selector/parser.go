@@ -1,7 +1,14 @@
 package selector
 
-// maxDepth limits the nesting of parentheses, negations and function calls.
-const maxDepth = 200
+import "fmt"
+
+const (
+	// maxDepth limits the nesting of parentheses, negations and function calls. Some generators put parentheses
+	// around the whole selector for each term that they add.
+	maxDepth = 2000
+	// maxNodes limits the operators and operands, and so the memory and the time for one message. The strings of a set do not count.
+	maxNodes = 1 << 16
+)
 
 // A parser builds nodes from tokens. It has one method for each rule of the grammar in the package
 // comment. After the first error, the current token is always the end token, so every rule returns.
@@ -12,8 +19,10 @@ type parser struct {
 	err          error
 	depth        int
 	names        []string
-	instructions int // instructions of all regular expressions
-	underscores  int // underscores between percent signs in all patterns
+	nodes        int
+	sets         []*node // see sortSets
+	instructions int     // instructions of all regular expressions
+	expressions  int     // bytes of all regular expressions
 }
 
 // parse parses the whole selector. It returns a nil node for a blank selector.
@@ -27,6 +36,7 @@ func (p *parser) parse() (*node, error) {
 	if p.err == nil && p.token.kind != endToken {
 		p.unexpected("AND, OR, an operator or the end")
 	}
+	p.sortSets()
 	return root, p.err
 }
 
@@ -77,13 +87,16 @@ func (p *parser) reject(offset int, problem string) {
 // enter increments the nesting depth and enforces maxDepth. leave decrements the depth.
 func (p *parser) enter() {
 	if p.depth++; p.depth > maxDepth {
-		p.reject(p.token.offset, "the selector is nested more than 200 levels deep")
+		p.reject(p.token.offset, fmt.Sprintf("the selector is nested more than %d levels deep", maxDepth))
 	}
 }
 
 func (p *parser) leave() { p.depth-- }
 
 func (p *parser) node(o op, offset int, args ...*node) *node {
+	if p.nodes++; p.nodes > maxNodes {
+		p.reject(offset, fmt.Sprintf("the selector has more than %d operators and operands: compare a property with many values by IN", maxNodes))
+	}
 	return &node{op: o, offset: offset, convert: p.convert, args: args}
 }
 
@@ -104,7 +117,9 @@ func (p *parser) joined(word tokenKind, o op, operand func() *node) *node {
 	for p.accept(word) {
 		next := operand()
 		p.asCondition(next)
-		args = append(args, next)
+		if o != opOr || !p.absorb(args[len(args)-1], next) {
+			args = append(args, next)
+		}
 	}
 	return p.node(o, first.offset, args...)
 }

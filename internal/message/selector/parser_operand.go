@@ -70,6 +70,12 @@ func (p *parser) signed() *node {
 
 func (p *parser) primary() *node {
 	t := p.token
+	switch t.kind {
+	case nameToken:
+		return p.named()
+	case "(":
+		return p.parenthesis()
+	}
 	n := p.node(opLiteral, t.offset)
 	switch t.kind {
 	case stringToken:
@@ -81,10 +87,6 @@ func (p *parser) primary() *node {
 	case "TRUE", "FALSE":
 		n.literal = boolValue(t.kind == "TRUE")
 	case "NULL":
-	case nameToken:
-		return p.named()
-	case "(":
-		return p.parenthesis()
 	case "XPATH", "XQUERY":
 		p.reject(t.offset, string(t.kind)+" is not supported: a selector reads headers and properties, not bodies")
 	default:
@@ -113,7 +115,9 @@ func (p *parser) named() *node {
 	}
 	n := p.node(opProperty, t.offset)
 	n.literal.s = t.text
-	p.names = append(p.names, t.text)
+	if len(p.names) == 0 || p.names[len(p.names)-1] != t.text {
+		p.names = append(p.names, t.text)
+	}
 	return n
 }
 

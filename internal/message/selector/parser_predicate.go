@@ -2,7 +2,6 @@ package selector
 
 import (
 	"fmt"
-	"slices"
 	"unicode/utf8"
 )
 
@@ -91,8 +90,7 @@ func (p *parser) in(left *node) *node {
 		n.set = append(n.set, p.expect(stringToken).text)
 	}
 	p.expect(")")
-	slices.Sort(n.set)
-	n.set = slices.Compact(n.set)
+	p.sets = append(p.sets, n)
 	return n
 }
 
@@ -101,13 +99,8 @@ func (p *parser) like(left *node) *node {
 	pattern := p.expect(stringToken)
 	n := p.node(opLike, left.offset, left)
 	n.detail = &detail{like: compileLike(pattern.text, p.escape())}
-	most, all := n.like.underscores()
-	p.underscores += all
-	switch {
-	case most > maxUnderscores:
+	if most := n.like.underscores(); most > maxUnderscores {
 		p.reject(pattern.offset, fmt.Sprintf(`the pattern has %d "_" wildcards between two "%%" wildcards, the limit is %d`, most, maxUnderscores))
-	case p.underscores > maxTotalUnderscores:
-		p.reject(pattern.offset, fmt.Sprintf(`the patterns have a total of %d "_" wildcards between "%%" wildcards, the limit is %d`, p.underscores, maxTotalUnderscores))
 	}
 	return n
 }

@@ -11,9 +11,9 @@ import (
 
 // Limits on the regular expressions of a selector.
 const (
-	maxExpression = 512  // bytes per expression
-	maxProgram    = 1000 // compiled instructions in all expressions
-	maxGroups     = 20   // capturing groups per expression
+	maxExpressions = 16 << 10 // bytes in all expressions
+	maxProgram     = 4000     // compiled instructions in all expressions
+	maxGroups      = 50       // capturing groups per expression
 )
 
 // The cost of regular expression operations, in units of the work budget (see maxWork).
@@ -40,8 +40,8 @@ func (p *parser) expression(n *node, f function) *expression {
 		return nil
 	}
 	s := n.literal.s
-	if len(s) > maxExpression {
-		p.reject(n.offset, fmt.Sprintf("the regular expression has %d bytes, the limit is %d", len(s), maxExpression))
+	if p.expressions += len(s); p.expressions > maxExpressions {
+		p.reject(n.offset, fmt.Sprintf("the regular expressions have %d bytes, the limit is %d", p.expressions, maxExpressions))
 		return nil
 	}
 	x, err := p.compile(s, f.op != opRegex)

@@ -44,7 +44,7 @@ func (p *parser) replacement(e *expression, n *node) {
 	e.parts = append(e.parts, replacementPart{literal.String(), -1})
 }
 
-// replace implements REPLACE. The result is unset if it would exceed maxText.
+// replace implements REPLACE. The result is unset if it would exceed maxString.
 func (x *expression) replace(v value, e *evaluation) value {
 	if v.kind != text || !x.chargeAll(v.s, e) {
 		return value{}

@@ -145,6 +145,8 @@ func formatTree(n *node) string {
 	switch n.op {
 	case opIn:
 		words[0] = fmt.Sprintf("IN %q", n.set)
+	case opOneOf:
+		words[0] = fmt.Sprintf("ONE OF %q", n.set)
 	case opLike:
 		words[0] = fmt.Sprintf("LIKE %q", n.like.segments)
 	}

@@ -2,13 +2,15 @@ package selector
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"unsafe"
 )
 
-// maxText limits the length of a selector, and of the strings that it builds, in bytes.
-const maxText = 16 << 10
+// maxText limits the length of a selector, in bytes. Camel's selector for a shared reply queue has about 60 bytes
+// for each open request.
+const maxText = 1 << 20
 
 // These selector prefixes turn the conversion of strings to numbers and booleans on and off.
 const (
@@ -30,7 +32,7 @@ type Selector struct {
 // Any error is of type *Error.
 func Parse(text string) (*Selector, error) {
 	if len(text) > maxText {
-		return nil, &Error{Text: text, Offset: maxText, Problem: "the selector is longer than 16384 bytes"}
+		return nil, &Error{Text: text, Offset: maxText, Problem: fmt.Sprintf("the selector is longer than %d bytes", maxText)}
 	}
 	start, convert := cutPrefixes(text)
 	p := &parser{text: text, offset: start, convert: convert}

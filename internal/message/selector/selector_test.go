@@ -45,9 +45,9 @@ func TestBounds(t *testing.T) {
 		{"a = " + strings.Repeat("+ ", maxDepth) + "1", "a = " + strings.Repeat("+ ", maxDepth+1) + "1"},
 		{"a" + strings.Repeat(" ", maxText-1), "a" + strings.Repeat(" ", maxText)},
 		{"a LIKE '%" + strings.Repeat("_", maxUnderscores) + "%'", "a LIKE '%" + strings.Repeat("_", maxUnderscores+1) + "%'"},
-		{strings.Repeat("a LIKE '%____%' OR ", maxTotalUnderscores/4) + "b", strings.Repeat("a LIKE '%____%' OR ", maxTotalUnderscores/4) + "a LIKE '%_%'"},
+		{strings.Repeat("a OR ", maxNodes-2) + "b", strings.Repeat("a OR ", maxNodes-1) + "b"},
 		{"a LIKE '" + strings.Repeat("_", 9000) + "%'", "a LIKE 'x%" + strings.Repeat("_x", maxUnderscores+1) + "%'"},
-		{"REGEX('" + strings.Repeat("a", maxExpression) + "', b)", "REGEX('" + strings.Repeat("a", maxExpression+1) + "', b)"},
+		{"REGEX('[" + strings.Repeat("a", maxExpressions-2) + "]', b)", "REGEX('[" + strings.Repeat("a", maxExpressions-2) + "]', b) OR REGEX('a', b)"},
 		{"REGEX('" + strings.Repeat("(a)", maxGroups) + "', b)", "REGEX('" + strings.Repeat("(a)", maxGroups+1) + "', b)"},
 	} {
 		if _, err := Parse(test.good); err != nil {
@@ -64,10 +64,10 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestLongChains evaluates the deepest syntax trees that fit in maxText.
+// TestLongChains evaluates the deepest syntax trees that maxNodes allows.
 func TestLongChains(t *testing.T) {
 	for _, operator := range []string{"+", "*", "=", "<>"} {
-		text := "a" + strings.Repeat(operator+"a", maxText/(len(operator)+1)-20) + " = 1"
+		text := "a" + strings.Repeat(operator+"a", maxNodes/2-20) + " = 1"
 		matches(t, text, map[string]any{"a": int32(1)})
 		matches(t, text, map[string]any{"a": strings.Repeat("x", 1000)})
 	}
@@ -83,6 +83,7 @@ func TestWork(t *testing.T) {
 		"REGEX('x?x?x?x?y', a)",
 		"NOT INLIST(SPLIT(a, 'x'), '')",
 		"a LIKE '%_x_y%'",
+		strings.Repeat("a LIKE '%y%' OR ", 400) + "b",
 	} {
 		text := strings.Repeat(costly+" OR ", 80) + "TRUE"
 		if matches(t, text, long) {
@@ -94,9 +95,9 @@ func TestWork(t *testing.T) {
 	}
 }
 
-// TestLongStrings checks that strings longer than maxText evaluate to unknown.
+// TestLongStrings checks that strings longer than maxString evaluate to unknown.
 func TestLongStrings(t *testing.T) {
-	message := map[string]any{"a": strings.Repeat("x", maxText/2), "b": strings.Repeat("x", maxText+1)}
+	message := map[string]any{"a": strings.Repeat("x", maxString/2), "b": strings.Repeat("x", maxString+1)}
 	for _, test := range []struct {
 		selector string
 		want     bool

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxLoginFrame = 32 << 10 // frame size limit before login; the password may be a 16 KiB token
-	channelMax    = 32767    // same as ActiveMQ
+	channelMax    = maxSessions - 1
 )
 
 // handshake runs the protocol up to and including the Open. It reports whether the client was

@@ -9,8 +9,8 @@ import (
 )
 
 const (
+	maxSessions    = 1 << 15   // per connection, as in ActiveMQ
 	incomingWindow = 2048      // transfers that a client may send before the window is renewed
-	maxSessions    = 1000      // per connection
 	maxLinks       = 10000     // per session
 	outgoingWindow = 1<<31 - 1 // outgoing window advertised to the client
 )

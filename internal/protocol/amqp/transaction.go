@@ -10,8 +10,8 @@ import (
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 )
 
-// maxTransactions limits the number of open transactions per connection.
-const maxTransactions = 1000
+// maxTransactions limits the number of open transactions per connection. A JMS client has one for each session.
+const maxTransactions = 1 << 15
 
 // A transaction is a local transaction declared by the client. Any link of the connection may send
 // or settle messages in it. Its fields are guarded by connection.mu.

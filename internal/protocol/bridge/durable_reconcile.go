@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -120,7 +121,7 @@ func (f *flow) forgetDeleted(stored []*wire.ConsumerInfo) {
 func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
 	for _, d := range n.Durable() {
 		all = append(all, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: d.Topic},
-			ClientID: d.Client, SubscriptionName: d.Name, Selector: d.Selector, NoLocal: d.NoLocal})
+			ClientID: d.Client, SubscriptionName: d.Name, Selector: broker.PortableSelector(d.Selector), NoLocal: d.NoLocal})
 	}
 	return all
 }

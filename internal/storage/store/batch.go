@@ -155,11 +155,12 @@ func (b *Batch) CreateQueue(kind Kind, name string, sub *Subscription) {
 		if sub == nil {
 			sub = &Subscription{}
 		}
-		for _, s := range []string{sub.Client, sub.Name, sub.Topic, sub.Selector} {
+		for _, s := range []string{sub.Client, sub.Name, sub.Topic} {
 			b.checkName(s)
 			n += stringLen(len(s))
 		}
-		n++
+		b.checkSelector(sub.Selector)
+		n += stringLen(len(sub.Selector)) + 1
 	}
 	b.checkName(name)
 	b.begin(opCreateQueue, n)
@@ -174,6 +175,15 @@ func (b *Batch) CreateQueue(kind Kind, name string, sub *Subscription) {
 func (b *Batch) checkName(s string) {
 	if len(s) > MaxName {
 		b.tooLarge("name is %d bytes, the limit is %d", len(s), MaxName)
+	}
+}
+
+func (b *Batch) checkSelector(s string) {
+	switch {
+	case len(s) > MaxSelector:
+		b.tooLarge("selector of a durable subscription is %d bytes, the limit is %d", len(s), MaxSelector)
+	case len(s) > MaxName:
+		b.version = max(b.version, recordsVersion)
 	}
 }
 

@@ -281,7 +281,7 @@ func (o *op) decodeCreate(r *reader) {
 func decodeSubscription(r *reader) *Subscription {
 	return &Subscription{
 		Client: r.string(MaxName), Name: r.string(MaxName), Topic: r.string(MaxName),
-		Selector: r.string(MaxName), NoLocal: r.bool(),
+		Selector: r.string(MaxSelector), NoLocal: r.bool(),
 	}
 }
 

@@ -111,7 +111,7 @@ const (
 	baseVersion    = 2 // needs no Level operation
 	branchVersion  = 3 // XA branches and the bin
 	wideVersion    = 7 // a message for more than MaxTargets queues
-	recordsVersion = 8 // cluster records, marks and notes
+	recordsVersion = 8 // cluster records, marks, notes and long selectors
 )
 
 var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion}
@@ -127,8 +127,10 @@ const (
 	// queues is staged, and needs format level 7.
 	MaxTargets = 16 << 10
 	// MaxName is the longest name of a queue, client, subscription, topic or
-	// producer, and the longest selector, in bytes.
+	// producer, in bytes.
 	MaxName = 16 << 10
+	// MaxSelector is the longest selector of a subscription in bytes. One above MaxName needs format level 8.
+	MaxSelector = 64 << 10
 	// MaxSpec is the longest spec of a job in bytes.
 	MaxSpec = 4 << 10
 	// MaxSentID is the maximum size in bytes of a message ID for duplicate detection.
