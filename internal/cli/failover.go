@@ -36,7 +36,7 @@ func throughFailover(ctx context.Context, notes io.Writer, request func() error)
 	if !isTransient(err) || ctx.Err() != nil {
 		return err
 	}
-	fmt.Fprintln(notes, printable("quorate: waiting for a master: "+err.Error()))
+	fmt.Fprintln(notes, "quorate: the master is unavailable; waiting for the next one")
 	for until := time.Now().Add(failoverPatience); isTransient(err) && time.Now().Before(until) && timing.Sleep(ctx, failoverRetry) == nil; {
 		err = request()
 	}

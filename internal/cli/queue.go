@@ -21,7 +21,7 @@ import (
 )
 
 func queueCommand() *cobra.Command {
-	c := &cobra.Command{Use: "queue", Short: "List, inspect, purge, pause or delete queues"}
+	c := &cobra.Command{Use: "queue", Short: "List, inspect, tap, purge, pause or delete queues"}
 	c.AddCommand(
 		queueListCommand(),
 		showCommand("queue"),
@@ -36,6 +36,7 @@ func queueCommand() *cobra.Command {
 		queueDropSelectorCommand(),
 		createCommand("queue"),
 		queueWhyCommand(),
+		queueTapCommand(),
 	)
 	completeNames(c, "queues")
 	return c
