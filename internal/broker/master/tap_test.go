@@ -41,7 +41,9 @@ func TestTapSeesCommittedArrivals(t *testing.T) {
 	o.send(persistent(q, "a"), nil)
 	o.send(volatileMessage(q, "b"), nil)
 	o.send(persistent(topicNamed("VirtualTopic.t"), "c"), nil)
-	o.send(persistent(other, "d"+strings.Repeat(".", 1<<20)), nil)
+	large := persistent(other, "d")
+	large.Body = []byte("d" + strings.Repeat(".", 1<<20))
+	o.send(large, nil)
 	for body, end := range map[string]func(broker.Tx, func(error)){"e": broker.Tx.Commit, "x": broker.Tx.Rollback} {
 		tx, err := o.c.Begin()
 		if err != nil {
