@@ -103,7 +103,7 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 	case *ast.CallExpr:
 		callee := types.ExprString(n.Fun)
 		switch callee[strings.LastIndex(callee, ".")+1:] {
-		case "Post":
+		case "Post", "PostBatch":
 			return len(n.Args) == 2
 		case "internalConn", "newConn", "postCopies", "senderConn":
 			return pkg == "master" || pkg == "edge"
