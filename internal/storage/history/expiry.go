@@ -151,10 +151,7 @@ func (h *History) measureDropped() {
 	}
 	inLog := lender.FirstIndex()
 	for _, s := range h.segmentsWhere(func(i int) bool { return h.mu.segments[i].size == 0 && h.mu.segments[i].first < inLog }) {
-		size := int64(1) // a missing file is dropped too
-		if info, err := h.o.FS.Stat(h.path("%s", wal.LentName(s.first))); err == nil {
-			size = max(info.Size(), size)
-		}
+		size := max(lender.Retire(s.first, h.dir), 1) // a missing file is dropped too
 		h.mu.Lock()
 		s.size = size
 		h.mu.Unlock()

@@ -125,6 +125,13 @@ func TestRestartRemembersTheClients(t *testing.T) {
 	c.nodes[0].wantSteps(Search{IDs: []string{"ID:2"}}, "enqueued sender, left consumer")
 }
 
+func TestClientIsKnownFromAnOperationWithoutEffect(t *testing.T) {
+	c := newCluster(t, 1)
+	c.remove(c.queue, 99, c.note(c.consumer, store.ReasonConsumed))
+	c.pass(1)
+	c.nodes[0].wantSteps(Search{IDs: []string{"ID:1"}}, "enqueued sender, left consumer")
+}
+
 func TestOtherNodesFillGaps(t *testing.T) {
 	c := newCluster(t, 3)
 	late := c.nodes[1]

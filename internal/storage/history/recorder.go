@@ -143,19 +143,24 @@ func (r *recorder) addRemark(m *store.Remark) {
 	r.open.from, r.open.until, r.remark = min(r.open.from, now.at), max(r.open.until, now.at), now
 }
 
+func (r *recorder) Meet(m *store.Remark) {
+	a := r.actors[m.Actor]
+	if m.Actor == 0 {
+		a = &r.unnamed
+	} else if a == nil {
+		a = new(actor)
+		r.actors[m.Actor] = a
+	}
+	if a.spelled = m.At; !bytes.Equal(a.client, m.Client) {
+		a.client, a.serial = bytes.Clone(m.Client), 0
+	}
+}
+
 // actorIndex returns the number by which the open block lists the actor of m, or 0 if there is no known actor.
 func (r *recorder) actorIndex(m *store.Remark) uint64 {
 	a := r.actors[m.Actor]
-	if len(m.Client) > 0 {
-		if m.Actor == 0 {
-			a = &r.unnamed
-		} else if a == nil {
-			a = new(actor)
-			r.actors[m.Actor] = a
-		}
-		if a.spelled = r.at; !bytes.Equal(a.client, m.Client) {
-			a.client, a.serial = bytes.Clone(m.Client), 0
-		}
+	if m.Actor == 0 && len(m.Client) > 0 {
+		a = &r.unnamed
 	}
 	if a == nil {
 		return 0
@@ -176,7 +181,7 @@ func (r *recorder) list(number uint64, a *actor) {
 // sweepActors forgets the actors that no note refers to any more. The margin is for notes that overtake each other.
 func (r *recorder) sweepActors() {
 	const lifetime = 3 * store.ActorRenewal
-	maps.DeleteFunc(r.actors, func(_ uint64, a *actor) bool { return max(r.at-a.spelled, a.spelled-r.at) > lifetime })
+	maps.DeleteFunc(r.actors, func(_ uint64, a *actor) bool { return r.at-a.spelled > lifetime })
 	r.nextSweep = r.at + store.ActorRenewal
 }
 

@@ -11,6 +11,8 @@ import (
 type Recorder interface {
 	// Record reports an event of the entry that is being applied. It must not keep e or its byte slices.
 	Record(e *Event)
+	// Meet reports a note that spells out an actor. Later notes rely on it, even if its operations have no effect.
+	Meet(m *Remark)
 	// Settle ends an entry.
 	Settle(index wal.Index)
 	// Skip says that a snapshot has replaced the entries up to index.
@@ -95,8 +97,12 @@ func (r *recording) beginStaged(at int64) {
 }
 
 func (r *recording) note(o *op) {
-	if r.event.Remark.decode(o.header); r.at != 0 {
-		r.event.Remark.At = r.at
+	m := &r.event.Remark
+	if m.decode(o.header); r.at != 0 {
+		m.At = r.at
+	}
+	if r.to != nil && len(m.Client) > 0 {
+		r.to.Meet(m)
 	}
 }
 

@@ -61,6 +61,27 @@ func (l *Log) unlent(hi Index) (all []*segment) {
 	return all
 }
 
+// Retire returns the size of a lent segment that the log has dropped, or 0 if the file is missing. It also evicts
+// the file from the page cache, where it would displace pending messages, unless the store has linked it for those.
+func (e Lender) Retire(first Index, dir string) (size int64) {
+	l := e.log
+	f, err := l.fs.Open(l.fs.PathJoin(dir, LentName(first)))
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	l.w.Lock()
+	_, unlinked := l.w.lent[first]
+	l.w.Unlock()
+	if unlinked {
+		dropPageCache(f)
+	}
+	if info, err := f.Stat(); err == nil {
+		size = info.Size()
+	}
+	return size
+}
+
 // Return ends the loan of a segment that the log has dropped, and removes its link in dir. With recycle, the log
 // may take the file as its spare.
 func (e Lender) Return(first Index, dir string, recycle bool) error {
