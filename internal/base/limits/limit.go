@@ -3,7 +3,7 @@
 //
 // To add a limit, add a row to the file of its area and run
 //
-//	go test ./internal/base/limits -update
+//	go test ./internal/base/limits/reference -update
 //
 // A row never repeats a figure. It takes the figure from a constant of this package (Value), from a
 // constant of another package (Source), or from the default of a configuration key (Key).
