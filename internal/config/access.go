@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/security/jasypt"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
@@ -154,6 +155,23 @@ func (l *loader) loginFile() string {
 	return file
 }
 
+// ownDecrypt implements access.Reading.OwnDecrypt.
+func (l *loader) ownDecrypt(password, variable string) func(algorithm, value string) (string, error) {
+	if password == "" {
+		password, _ = l.env(variable)
+	}
+	return func(algorithm, value string) (string, error) {
+		text, encrypted := jasypt.Unwrap(value)
+		if !encrypted {
+			return value, nil
+		}
+		if password == "" {
+			return "", fmt.Errorf("%w: set %s", errEncrypted, variable)
+		}
+		return l.encrypted.open(jasypt.Settings{Algorithm: algorithm, Password: password}, text)
+	}
+}
+
 // anyLDAPHost reports whether the JVM options turn off the check of the host name for ldaps.
 func (l *loader) anyLDAPHost() bool {
 	value, set := l.property("com.sun.jndi.ldap.object.disableEndpointIdentification")
@@ -188,7 +206,7 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 		return text, withoutQuotedText(err)
 	}
 	chain, remarks, err := realms[i].Build(access.Reading{Dir: filepath.Dir(file), Expand: expand, Decrypt: l.decrypt, Trust: l.applyJavaTrust, Read: l.readAccess,
-		AnyLDAPHost: l.anyLDAPHost()})
+		OwnDecrypt: l.ownDecrypt, AnyLDAPHost: l.anyLDAPHost()})
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -41,6 +41,8 @@ type Reading struct {
 	// Decrypt decrypts a value of the form ENC(…) and returns any other value unchanged. An empty
 	// algorithm selects the default.
 	Decrypt func(algorithm, value string) (string, error)
+	// OwnDecrypt returns the Decrypt of a module that has its own encryption password, or else names the variable with it.
+	OwnDecrypt func(password, variable string) func(algorithm, value string) (string, error)
 	// Trust adds the CAs that Java would trust to the TLS configuration for an LDAP server or token
 	// issuer.
 	Trust func(*tls.Config) error
@@ -59,16 +61,11 @@ func (r *Realm) Build(from Reading) (Modules, []Remark, error) {
 	for i := range r.Modules {
 		c := r.Modules[i]
 		c.Options = slices.Clone(c.Options)
-		algorithm, _ := c.Option("encryptionAlgorithm")
-		for k := range c.Options {
-			o := &c.Options[k]
-			value, err := from.Expand(o.Value)
-			if err == nil {
-				o.Value, err = from.Decrypt(algorithm, value)
-			}
-			if err != nil {
-				return nil, nil, fmt.Errorf("line %d: %s: %w", o.Line, o.Name, err)
-			}
+		if err := c.convertOptions(from.Expand); err != nil {
+			return nil, nil, err
+		}
+		if err := c.convertOptions(c.decrypter(from)); err != nil {
+			return nil, nil, err
 		}
 		check, more, err := c.checker(from)
 		if err != nil {
@@ -78,6 +75,29 @@ func (r *Realm) Build(from Reading) (Modules, []Remark, error) {
 		remarks = append(remarks, more...)
 	}
 	return all, remarks, nil
+}
+
+// convertOptions replaces the value of each option.
+func (c *Configured) convertOptions(convert func(value string) (string, error)) (err error) {
+	for i := range c.Options {
+		o := &c.Options[i]
+		if o.Value, err = convert(o.Value); err != nil {
+			return fmt.Errorf("line %d: %s: %w", o.Line, o.Name, err)
+		}
+	}
+	return nil
+}
+
+// decrypter returns the function that decrypts the options, as the options of the EncryptableLDAPLoginModule describe it.
+func (c *Configured) decrypter(from Reading) func(value string) (string, error) {
+	algorithm, _ := c.Option("encryptionAlgorithm")
+	password, _ := c.Option("encryptionPassword")
+	variable, _ := c.Option("passwordEnvName")
+	decrypt := from.Decrypt
+	if password != "" || variable != "" {
+		decrypt = from.OwnDecrypt(password, variable)
+	}
+	return func(value string) (string, error) { return decrypt(algorithm, value) }
 }
 
 func (c *Configured) checker(from Reading) (Checker, []Remark, error) {
