@@ -174,3 +174,18 @@ func TestMasterWithoutPermissionsIsNotReady(t *testing.T) {
 		t.Errorf("ready is %v: %s", st.Ready, st.Reason)
 	}
 }
+
+// A server can begin to withhold entries while the visible permissions stay the same.
+func TestNewLDAPWarningIsLoggedOnce(t *testing.T) {
+	w := watch(t, map[string]string{"activemq.xml": fmt.Sprintf(directoryFile, "a", "localhost", "queue")})
+	var log bytes.Buffer
+	w.n.log, w.n.ldapQueried = slog.New(slog.NewTextHandler(&log, nil)), make(chan struct{})
+	w.ldap.n, w.ldap.ctx = w.n, t.Context()
+	g := w.n.guard.Load()
+	for _, skipped := range [][]string{nil, {"withheld"}, {"withheld"}} {
+		w.ldap.apply(time.Unix(0, 0), ldapResult{base: g, guard: g, skipped: skipped})
+	}
+	if n := strings.Count(log.String(), "withheld"); n != 1 {
+		t.Errorf("the warning was logged %d times: %s", n, &log)
+	}
+}
