@@ -29,8 +29,8 @@ func TestCamelRequests(t *testing.T) {
 	}{
 		{"exclusive", "replyToType=Exclusive", openWire, size},
 		{"shared with a fixed selector", "replyToDestinationSelectorName=requester", openWire, size},
-		{"shared", "replyToType=Shared", openWire, min(size, 500)}, // ActiveMQ's client cannot encode a longer selector
-		{"shared over AMQP", "replyToType=Shared", amqp, size},
+		{"shared", "replyToType=Shared", openWire, min(size, 500)},       // ActiveMQ's client cannot encode a longer selector
+		{"shared over AMQP", "replyToType=Shared", amqp, min(size, 600)}, // beyond that length; Camel needs a new consumer for each reply
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx := timeout(t, 15*time.Minute)

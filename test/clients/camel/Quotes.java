@@ -3,6 +3,7 @@
 //     Quotes URL REQUESTS REPLY_OPTIONS
 //
 // A URL with amqp:// selects Qpid JMS. The program prints the number of correct replies after each tenth of the requests.
+import jakarta.jms.ConnectionFactory;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.IntStream;
@@ -24,10 +25,16 @@ public class Quotes {
         String url = args[0], replyOptions = args[2];
         int requests = Integer.parseInt(args[1]);
 
+        ConnectionFactory plain = url.contains("amqp://") ? new JmsConnectionFactory(url) : new ActiveMQConnectionFactory(url);
+        if (plain instanceof ActiveMQConnectionFactory openWire) {
+            openWire.setCheckForDuplicates(false); // or it rejects a request that a failover moves to another consumer
+        }
         JmsPoolConnectionFactory pool = new JmsPoolConnectionFactory();
-        pool.setConnectionFactory(url.contains("amqp://") ? new JmsConnectionFactory(url) : new ActiveMQConnectionFactory(url));
+        pool.setConnectionFactory(plain);
+        JmsComponent jms = JmsComponent.jmsComponent(pool);
+        jms.getConfiguration().setListenerConnectionFactory(plain); // the pool can leak consumers when a listener recovers
         CamelContext camel = new DefaultCamelContext();
-        camel.addComponent("jms", JmsComponent.jmsComponent(pool));
+        camel.addComponent("jms", jms);
         camel.addRoutes(new RouteBuilder() {
             @Override
             public void configure() {
