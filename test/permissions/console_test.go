@@ -105,6 +105,11 @@ func TestRoleGivesNoDestination(t *testing.T) {
 			t.Errorf("%s shows root no destination: %.500s", path, f.answer)
 		}
 	}
+	for _, path := range []string{"shop.stock?view=rss", "shop/stock", "shop.stock?msgId=x"} {
+		if status := do("ann", "GET", "/admin/queueBrowse/"+path, ""); status != http.StatusForbidden {
+			t.Errorf("the feed %s: %d %.500s", path, status, f.answer)
+		}
+	}
 	for _, operation := range []string{
 		stock + "/purge", brokerBean + "/removeQueue/shop.stock", brokerBean + "/addQueue/shop.new", brokerBean + "/resetStatistics",
 		brokerBean + "/destroyDurableSubscriber/" + clientID + "/news", brokerBean + ",service=JobScheduler,name=JMS/removeAllJobs()",
