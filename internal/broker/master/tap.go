@@ -146,6 +146,8 @@ func (t *Tap) Next(ctx context.Context, patience time.Duration) (arrivals []Arri
 	case <-ctx.Done():
 		return nil, 0, context.Cause(ctx)
 	case <-t.master.ctx.Done():
+	}
+	if t.master.ctx.Err() != nil { // also if another case was ready
 		return nil, 0, broker.NotServing()
 	}
 	t.mu.Lock()
