@@ -11,6 +11,7 @@ import (
 	"io"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -105,7 +106,7 @@ func explain(err error) error {
 		return fmt.Errorf("unknown field %s", pathOf(e.JSONPointer))
 	case e.JSONPointer == "":
 		return fmt.Errorf("expected %s", expectation(e.GoType))
-	case e.Err == nil, e.GoType == reflect.TypeFor[time.Time]():
+	case e.Err == nil, errors.Is(e.Err, strconv.ErrSyntax), e.GoType == reflect.TypeFor[time.Time]():
 		return fmt.Errorf("the field %s must be %s", pathOf(e.JSONPointer), expectation(e.GoType))
 	}
 	return fmt.Errorf("the field %s: %w", pathOf(e.JSONPointer), e.Err)

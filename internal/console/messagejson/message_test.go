@@ -263,6 +263,7 @@ var refusals = map[string]string{
 	`{"txt":"a"}`:                                       `unknown field "txt"`,
 	`{"body":"a"}`:                                      `the field "body" must be an object such as`,
 	`{"sent":"yesterday"}`:                              `the field "sent" must be a time such as`,
+	`{"priority":4.0}`:                                  `must be a whole number`,
 	`{"priority":10}`:                                   `from 0 to 9`,
 	`{"text":"a","text":"b"}`:                           `the field "text" is repeated`,
 	"{\"text\":\"caf\xe9\"}":                            `save the file as UTF-8`,
