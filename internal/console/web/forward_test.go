@@ -71,7 +71,7 @@ func TestNoRouteNeedsTheMastersConsole(t *testing.T) {
 	s.listen(slaveOf(t, s.cfg, ""))
 	for role, all := range s.routes() {
 		for _, a := range all {
-			if a.user = role; strings.HasSuffix(a.path, "/transfer") {
+			if a.user = role; strings.HasSuffix(a.path, "/transfer") || strings.HasSuffix(a.path, "/tap") { // a tap never ends
 				continue
 			}
 			if code, body := s.do(a); code == 503 || code == 401 || code == 403 {
