@@ -68,13 +68,28 @@ func periodVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Durat
 
 // timeLayouts are the accepted formats of a local time, with or without a date. job list prints the
 // first format.
-var timeLayouts = []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.TimeOnly, "15:04"}
+var timeLayouts = []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly, time.TimeOnly, "15:04"}
+
+// namedDays are the words for the beginning of a day, with their distance from today.
+var namedDays = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
 
 // parseTime parses a time, or a duration from now. A time without a date means its next occurrence.
-func parseTime(text string, now time.Time) (time.Time, error) {
+func parseTime(text string, now time.Time) (time.Time, error) { return parseMoment(text, now, 1) }
+
+// parsePast parses a time, or a duration before now. A time without a date means its latest occurrence.
+func parsePast(text string, now time.Time) (time.Time, error) { return parseMoment(text, now, -1) }
+
+// parseMoment resolves a relative time in a direction, which is 1 for the future and -1 for the past.
+func parseMoment(text string, now time.Time, direction int) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at, nil
+	}
+	if days, named := namedDays[text]; named {
+		return time.Date(now.Year(), now.Month(), now.Day()+days, 0, 0, 0, 0, now.Location()), nil
+	}
+	if text == "now" {
+		return now, nil
 	}
 	for _, form := range timeLayouts {
 		at, err := time.ParseInLocation(form, text, now.Location())
@@ -82,16 +97,20 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 			continue
 		}
 		if at.Year() == 0 {
-			at = time.Date(now.Year(), now.Month(), now.Day(), at.Hour(), at.Minute(), at.Second(), 0, now.Location())
-			if !at.After(now) {
-				at = at.AddDate(0, 0, 1)
+			at = time.Date(now.Year(), now.Month(), now.Day(), at.Hour(), at.Minute(), at.Second(), at.Nanosecond(), now.Location())
+			if at.After(now) != (direction > 0) {
+				at = at.AddDate(0, 0, direction)
 			}
 		}
 		return at, nil
 	}
+	sign := "+"
+	if direction < 0 {
+		sign = "-"
+	}
 	var d period
-	if err := d.Set(strings.TrimPrefix(text, "+")); err != nil {
+	if err := d.Set(strings.TrimPrefix(text, sign)); err != nil {
 		return time.Time{}, errors.New(strconv.Quote(text) + " is neither a time like 2026-12-24 18:00, 18:00 or 2026-12-24T18:00:00Z, nor a duration like 90m")
 	}
-	return now.Add(time.Duration(d)), nil
+	return now.Add(time.Duration(direction) * time.Duration(d)), nil
 }

@@ -19,12 +19,14 @@ import (
 )
 
 func messageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "message", Short: "List, trace, export, send, move, copy, remove or retry messages"}
+	c := &cobra.Command{Use: "message", Short: "List, trace, export, send, replay, move, copy, remove or retry messages"}
 	c.AddCommand(
 		messageListCommand(),
+		messageHistoryCommand(),
 		messageTraceCommand(),
 		messageExportCommand(),
 		messageSendCommand(),
+		messageReplayCommand(),
 		messageOperation("move", "Move messages from a queue to another destination"),
 		messageOperation("copy", "Copy messages from a queue to another destination"),
 		messageOperation("remove", "Remove messages from a queue"),
@@ -42,7 +44,7 @@ ActiveMQ's wildcards: 'orders.*' searches some queues, and '>' all of them. With
 output has the whole messages, which "message send --file" accepts. The exit status is 1 if the
 list lacks a damaged message.`,
 	}
-	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
+	return listMessages(c, printMessages, func(args []string, query url.Values) ([]string, error) {
 		name, err := nameOf("queue", args[0])
 		if wildcard.IsPattern(name) || query.Get("correlationId") != "" { // a search, which may find no queue
 			query.Set("queues", name)
@@ -52,9 +54,11 @@ list lacks a damaged message.`,
 	})
 }
 
-// listMessages completes c as a command that lists messages. route returns the path of the request, and
-// adds to its query.
-func listMessages(c *cobra.Command, route func(args []string, query url.Values) ([]string, error)) *cobra.Command {
+// A messageRoute returns the path of the request for a command's arguments, and adds to its query.
+type messageRoute func(args []string, query url.Values) ([]string, error)
+
+// listMessages completes c as a command that lists messages.
+func listMessages(c *cobra.Command, table func(io.Writer, []api.Message) error, route messageRoute) *cobra.Command {
 	l := listingOf(c)
 	filter := messageFilterOf(c, "list")
 	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
@@ -70,9 +74,9 @@ func listMessages(c *cobra.Command, route func(args []string, query url.Values) 
 		var found api.Messages
 		err = l.show(c, func() (_ any, _ func(io.Writer) error, err error) {
 			found, err = l.messages(c, path, maps.Clone(query), *limit)
-			return found.Items, func(out io.Writer) error { return printMessages(out, found.Items) }, err
+			return found.Items, func(out io.Writer) error { return table(out, found.Items) }, err
 		})
-		return cmp.Or(err, found.Damaged.Err())
+		return cmp.Or(err, found.Omissions())
 	}
 	return c
 }
@@ -101,7 +105,7 @@ func (s *sockets) messages(c *cobra.Command, path []string, query url.Values, mo
 		if err := s.api(c.Context(), http.MethodGet, path, query, nil, &part); err != nil {
 			return all, err
 		}
-		all.Damaged.Add(part.Damaged)
+		all.AddOmissions(&part)
 		if all.Items = append(all.Items, part.Items...); part.Next == "" {
 			return all, nil
 		}
@@ -137,13 +141,15 @@ func printMessages(out io.Writer, all []api.Message) error {
 			origin, end = m.Original, len(headings)
 		}
 		rows = append(rows, []string{m.Queue, m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer,
-			cmp.Or(shortText(m.Body.Text), m.Body.Kind), origin, shortText(strings.TrimPrefix(cause, "java.lang.Throwable: "))})
+			shortBody(m), origin, shortText(strings.TrimPrefix(cause, "java.lang.Throwable: "))})
 	}
 	for i, row := range rows {
 		rows[i] = row[first:end]
 	}
 	return printTable(out, headings[first:end], rows, nil)
 }
+
+func shortBody(m *api.Message) string { return cmp.Or(shortText(m.Body.Text), m.Body.Kind) }
 
 // shortText cuts a text to the width of a column.
 func shortText(text string) string {

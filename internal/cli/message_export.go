@@ -23,11 +23,15 @@ func messageExportCommand() *cobra.Command {
 		Use: "export QUEUE", Short: "Print the messages of a queue as JSON lines without consuming them", Args: cobra.ExactArgs(1),
 		Long: `Prints the pending messages of a queue in order, one on each line, with all headers, types and
 bodies. You can edit the lines, and send them with "message send --file". The export leaves out
-messages that arrive while it runs. The exit status is 1 if it lacks a damaged message.`,
-		Example: "  quorate message export ActiveMQ.DLQ --selector \"region = 1\" > failed.jsonl",
+messages that arrive while it runs. The exit status is 1 if it lacks a damaged message.
+
+With --from or --until, it prints consumed messages instead, and a gap in the history fails it.
+
+` + timesHelp,
+		Example: "  quorate message export ActiveMQ.DLQ --selector \"region = 1\" > failed.jsonl\n  quorate message export orders --from 2h > consumed.jsonl",
 	}
 	s := socketsOf(c)
-	filter := messageFilterOf(c, "export")
+	filter, consumed := messageFilterOf(c, "export"), pastPeriodOf(c, "export")
 	var most int
 	numberVar(c.Flags(), &most, "count", 0, "maximum number of messages to export; 0 exports all")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -38,7 +42,14 @@ messages that arrive while it runs. The exit status is 1 if it lacks a damaged m
 		if most < 0 {
 			return usagef("--count must not be negative")
 		}
-		return s.export(c, []string{"queues", name, "messages"}, filter(), most)
+		query := filter()
+		if *consumed == (pastPeriod{}) {
+			return s.export(c, []string{"queues", name, "messages"}, query, most)
+		}
+		if err := consumed.addTo(query, c.ErrOrStderr()); err != nil {
+			return err
+		}
+		return s.export(c, []string{"queues", name, "consumed"}, query, most)
 	}
 	return c
 }
@@ -55,7 +66,7 @@ func (s *sockets) export(c *cobra.Command, path []string, query url.Values, most
 		return err
 	}
 	out, exported := bufio.NewWriterSize(c.OutOrStdout(), 64<<10), 0
-	var damaged api.Damaged
+	var omitted api.Messages
 	query.Set("whole", "true")
 	for more := true; more; {
 		query.Set("limit", strconv.Itoa(min(model.LongestPage, cmp.Or(max(most-exported, 0), model.LongestPage))))
@@ -79,13 +90,13 @@ func (s *sockets) export(c *cobra.Command, path []string, query url.Values, most
 			return err
 		}
 		exported += len(page.Items)
-		damaged.Add(page.Damaged)
+		omitted.AddOmissions(&page.Messages)
 		query.Set("after", page.Next)
 		query.Set("upTo", cmp.Or(query.Get("upTo"), page.UpTo))
 		more = page.Next != "" && (most == 0 || exported < most)
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "quorate: messages exported: %d\n", exported)
-	return damaged.Err()
+	return omitted.Omissions()
 }
 
 // writeJSONLine writes JSON text that is safe for a terminal, and a newline. out keeps the first error for its Flush.

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"filippo.io/age"
@@ -248,14 +247,7 @@ func parseUntil(text string, now time.Time) (u backup.Until, err error) {
 	if n, err := strconv.ParseUint(text, 10, 62); err == nil && n > 0 {
 		return backup.Until{Position: wal.Index(n)}, nil
 	}
-	var ago period
-	if ago.Set(text) == nil {
-		return backup.Until{Time: now.Add(-time.Duration(ago))}, nil
-	}
-	at, err := parseTime(text, now)
-	if err == nil && at.After(now) && strings.Contains(text, ":") && !strings.Contains(text, "-") {
-		at = at.AddDate(0, 0, -1) // parseTime resolves a time without a date to the future
-	}
+	at, err := parsePast(text, now)
 	if err == nil && at.After(now) {
 		err = fmt.Errorf("%s is in the future", text)
 	}

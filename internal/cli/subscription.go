@@ -11,8 +11,9 @@ import (
 )
 
 func subscriptionCommand() *cobra.Command {
-	c := &cobra.Command{Use: "subscription", Short: "List, create or delete durable subscriptions"}
-	c.AddCommand(subscriptionListCommand(), subscriptionShowCommand(), subscriptionMessagesCommand(), subscriptionCreateCommand(), subscriptionDeleteCommand())
+	c := &cobra.Command{Use: "subscription", Short: "List, create, replay or delete durable subscriptions"}
+	c.AddCommand(subscriptionListCommand(), subscriptionShowCommand(), subscriptionMessagesCommand(), subscriptionHistoryCommand(), subscriptionReplayCommand(),
+		subscriptionCreateCommand(), subscriptionDeleteCommand())
 	return c
 }
 
@@ -40,7 +41,7 @@ func subscriptionListCommand() *cobra.Command {
 
 func subscriptionMessagesCommand() *cobra.Command {
 	c := &cobra.Command{Use: "messages CLIENT NAME", Short: "List the messages of a durable subscription without consuming them", Args: cobra.ExactArgs(2)}
-	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
+	return listMessages(c, printMessages, func(args []string, query url.Values) ([]string, error) {
 		query["client"], query["name"] = args[:1], args[1:]
 		return []string{"subscription", "messages"}, nil
 	})

@@ -134,6 +134,10 @@ func TestRoleAppliesWithinPermissions(t *testing.T) {
 		{"GET", "/queues/public.a/messages", "", 200},
 		{"POST", "/queues/shop.stock/batch", `[{"text":"x"}]`, 403},
 		{"GET", "/queues/shop.stock/tap", "", 403},
+		{"GET", "/queues/shop.stock/consumed", "", 403},
+		{"POST", "/replays", `{"queue":"shop.stock","from":"2000-01-01T00:00:00Z","to":"public.a"}`, 403},
+		{"POST", "/replays", `{"queue":"public.a","from":"2000-01-01T00:00:00Z","to":"shop.stock"}`, 403},
+		{"POST", "/replays", `{"queue":"public.a","from":"2000-01-01T00:00:00Z"}`, 200},
 		{"POST", "/queues/public.a/move", `{"all":true,"to":"queue://shop.stock"}`, 403},
 		{"POST", "/queues/public.a/copy", `{"all":true,"to":"queue://public.b,shop.stock"}`, 403},
 		{"POST", "/queues/public.a/move", `{"all":true,"to":"queue://public.new"}`, 403}, // it would create shop.created

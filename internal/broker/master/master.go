@@ -54,6 +54,7 @@ type master struct {
 	bin         recycleBin
 	deadLetters deadLetterRouter
 	admin       admin
+	replayTurns replayTurns
 	orphanAcks  orphanAcks
 	trials      trials
 	accounts    accounts

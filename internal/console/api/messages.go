@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/messagejson"
@@ -75,6 +77,20 @@ func (out Messages) Write(to io.Writer) error {
 	}
 	_, _ = w.Write(frame[inside:])
 	return w.Flush()
+}
+
+// AddOmissions adds the damaged messages and the gaps of another page.
+func (out *Messages) AddOmissions(page *Messages) {
+	out.Damaged.Add(page.Damaged)
+	out.Gaps = append(out.Gaps, page.Gaps...)
+}
+
+// Omissions returns an error that describes the damaged messages and the gaps, or nil if there are none.
+func (out *Messages) Omissions() error {
+	if len(out.Gaps) > 0 {
+		return errors.New("the list is incomplete. " + strings.Join(out.Gaps, " "))
+	}
+	return out.Damaged.Err()
 }
 
 // Add adds the damaged messages of another page.

@@ -103,8 +103,9 @@ type Messages struct {
 	Next  string    `json:"next,omitempty"` // the value of "after" for the next page; empty on the last page
 	UpTo  string    `json:"upTo"`           // pass this in a Selection to exclude messages that arrive later
 
-	Whole   bool    `json:"whole,omitzero"` // confirms the parameter whole
-	Damaged Damaged `json:"damaged,omitzero"`
+	Whole   bool     `json:"whole,omitzero"` // confirms the parameter whole
+	Damaged Damaged  `json:"damaged,omitzero"`
+	Gaps    []string `json:"gaps,omitempty"` // describe the parts of the history that are missing
 }
 
 // Damaged lists the pending messages that a page omits, because no node has a good copy of them.

@@ -29,8 +29,10 @@ type Message struct {
 	Persistent    bool       `json:"persistent"`
 	Redelivered   bool       `json:"redelivered"`
 	Failures      int        `json:"failures"`          // failed deliveries
-	Consumer      string     `json:"consumer,omitzero"` // the consumer that holds the message
+	Consumer      string     `json:"consumer,omitzero"` // the consumer that holds the message, or has acknowledged it
 	RetryAt       *time.Time `json:"retryAt,omitzero"`  // the time of the next redelivery, if it is delayed
+	Consumed      *time.Time `json:"consumed,omitzero"` // set by the history, like Sender
+	Sender        string     `json:"sender,omitzero"`
 	Properties    Values     `json:"properties"`
 	Size          int        `json:"size"` // bytes of the stored body
 	Body          Body       `json:"body"`

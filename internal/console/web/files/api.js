@@ -21,10 +21,10 @@ export const halt = () => (halted = true);
  * Asks the API.
  * @param {string} method
  * @param {string[]} path segments, not escaped
- * @param {{query?: Object<string, any>, body?: any}} [options]
+ * @param {{query?: Object<string, any>, body?: any, repeatable?: boolean}} [options] repeatable marks a change that is safe to repeat
  * @returns {Promise<any>}
  */
-export async function ask(method, path, { query = {}, body } = {}) {
+export async function ask(method, path, { query = {}, body, repeatable } = {}) {
   if (halted) await new Promise(() => {});
   const parameters = new URLSearchParams(Object.entries(query).filter(([, v]) => v != null && v !== ""));
   const init = { method, headers: {}, signal: AbortSignal.timeout(method === "GET" ? 15000 : 290000) };
@@ -32,7 +32,7 @@ export async function ask(method, path, { query = {}, body } = {}) {
     init.headers["Content-Type"] = "application/json";
     init.body = JSON.stringify(body);
   }
-  const changes = method !== "GET" && path[0] !== "preview";
+  const changes = method !== "GET" && path[0] !== "preview" && !repeatable;
   if (changes) { // a browser repeats a request if its connection breaks; the id makes the master refuse that
     const master = () => get(["cluster"], { on: "master" });
     const { term } = await master().catch(master); // the first attempt may have met a dying master

@@ -4,6 +4,7 @@ import cluster from "./views/cluster.js";
 import destinations from "./views/destinations.js";
 import queue from "./views/queue.js";
 import message from "./views/message.js";
+import consumed from "./views/consumed.js";
 import subscribers from "./views/subscribers.js";
 import connections from "./views/connections.js";
 import scheduled from "./views/scheduled.js";
@@ -18,11 +19,14 @@ import configuration from "./views/configuration.js";
 import audit from "./views/audit.js";
 import { logOut } from "./logout.js";
 
+/** Chooses among the views of a list, of one of its items, and of that item's messages. */
+const nested = (list, item) => (path, query) => (path[2] === "consumed" ? consumed : [list, item, message][Math.min(path.length - 1, 2)])(path, query);
+
 const views = {
   cluster: ["Cluster", cluster],
-  queues: ["Queues", (path, query) => [destinations, queue, message][Math.min(path.length - 1, 2)](path, query)],
+  queues: ["Queues", nested(destinations, queue)],
   topics: ["Topics", (path, query) => (path.length > 1 ? topic : destinations)(path, query)],
-  subscriptions: ["Subscribers", (path, query) => [subscribers, subscription, message][Math.min(path.length - 1, 2)](path, query)],
+  subscriptions: ["Subscribers", nested(subscribers, subscription)],
   connections: ["Connections", connections],
   scheduled: ["Scheduled", scheduled],
   transactions: ["Transactions", transactions],

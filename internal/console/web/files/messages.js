@@ -3,6 +3,7 @@ import { clusterStatus, get } from "./api.js";
 import { age, bytes, count, moment } from "./format.js";
 import { ask } from "./dialog.js";
 import { act, confirmRemoval, inPortions } from "./act.js";
+import { download, omissions } from "./download.js";
 import { table } from "./table.js";
 
 const page = 50;
@@ -31,7 +32,8 @@ export function messages(path, query) {
   const back = button("Retry …", () => bulk("retry", "Retry", "(move back to the original destination)"), { role: "operator" });
   const turn = { before: button("Previous", () => { if (places.length > 1) places.pop(); look(); }), after: button("Next", () => { places.push(next); look(); }) };
   const root = el("div", {},
-    el("h2", {}, "Messages"),
+    el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"]) }, "Consumed messages"),
+      button("Download", () => act(root, (say) => download(path[1], [...path, "messages"], { selector, text }, say)), { title: "Save all matching messages as JSON lines" })),
     el("div", { class: "bar" },
       input("Selector, e.g. color = 'red'", selector, (v) => (selector = v)), input("Body contains", text, (v) => (text = v)),
       meant, button("Move …", () => bulk("move", "Move"), { role: "operator" }), button("Copy …", () => bulk("copy", "Copy"), { role: "operator" }), back,
@@ -106,14 +108,9 @@ export function messages(path, query) {
     turn.before.disabled = places.length < 2;
     turn.after.disabled = !next;
     t.fill(found.items);
-    damage.textContent = damageNotice(found.damaged);
+    damage.textContent = omissions(found).join(" ");
   }
   return { root, refresh };
-}
-
-/** @param {{ids?: string[], withoutId?: number}} [damaged] */
-export function damageNotice(damaged) {
-  return damaged ? `${count((damaged.ids?.length ?? 0) + (damaged.withoutId ?? 0))} damaged messages are not shown, because no node has a good copy.` : "";
 }
 
 export const preview = (b) => (b.text ?? (b.map || b.list ? JSON.stringify(b.map ?? b.list) : b.kind)).slice(0, 120);

@@ -1,7 +1,9 @@
 // The pages of one topic and of one durable subscription.
 
-import { el, to } from "../dom.js";
+import { button, el, to } from "../dom.js";
 import { get } from "../api.js";
+import { act } from "../act.js";
+import { download } from "../download.js";
 import { balanceSection } from "../balance.js";
 import { policySection } from "../policy.js";
 import { messageSearch } from "./search.js";
@@ -42,6 +44,7 @@ export function subscription(path, query) {
   const name = path[1], client = query.client ?? "";
   const view = page(el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), client ? `${name} (client ${client})` : name, () => get(["subscription"], { client, name }));
   const messages = messageSearch(path, query, { route: ["subscription", "messages"], fixed: { client, name }, link: (m) => to([...path, m.place], { client }) });
-  view.root.append(el("h2", {}, "Messages"), messages.root);
+  const save = () => act(view.root, (/** @type {(text: string) => void} */ say) => download(name, ["subscription", "messages"], { client, name, ...messages.search() }, say));
+  view.root.append(el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages"), button("Download", save)), messages.root);
   return { root: view.root, refresh: async () => void (await Promise.all([view.refresh(), messages.refresh()])) };
 }

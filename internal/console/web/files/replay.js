@@ -1,0 +1,140 @@
+// Replays of consumed messages: the confirmation, the steps, and those that are unfinished.
+
+import { button, el } from "./dom.js";
+import { ask as call, get, remove } from "./api.js";
+import { count, moment } from "./format.js";
+import { ask } from "./dialog.js";
+import { act } from "./act.js";
+
+/** @typedef {{queue?: string, client?: string, subscription?: string}} Source */
+/** @typedef {Record<string, any>} Replay as the API returns it */
+
+const patience = 60000; // milliseconds without a master after which a replay stops
+const running = new Set(); // the ids of the replays that this tab advances, whichever view it shows
+
+/**
+ * Sends a request that is safe to repeat, until a master answers it.
+ * @param {string[]} path
+ * @param {any} [body]
+ * @returns {Promise<Replay>}
+ */
+async function throughFailover(path, body) {
+  for (const until = Date.now() + patience; ; ) {
+    try {
+      return await call("POST", path, { body, repeatable: true });
+    } catch (/** @type {any} */ e) {
+      if (e.status && e.status !== 503 || Date.now() > until) throw e;
+    }
+    await new Promise((go) => setTimeout(go, 500));
+  }
+}
+
+/** @param {Replay} r */
+const periodOf = (r) => `consumed from ${moment(r.from)} until ${moment(r.until)}`;
+
+/** @param {Replay} r */
+const omissionsOf = (r) => [...(r.gaps ?? []), ...(r.unrouted ? [`No routing rule of ${r.target} selects ${count(r.unrouted)} of the messages.`] : [])];
+
+/**
+ * Asks for the target, counts the messages, and asks for confirmation.
+ * @param {Record<string, any>} selection
+ * @param {(text: string) => void} say
+ * @returns {Promise<Record<string, any> | null>} the confirmed request
+ */
+async function confirm(selection, say) {
+  const own = selection.queue ? "this queue" : "only this subscription";
+  const said = await ask("Replay the matching messages", { fields: [{ name: "to", label: `Another queue or topic://NAME (leave empty for ${own})` }], action: "Count" });
+  if (!said) return null;
+  say("Counting …");
+  const request = { ...selection, to: said.to.trim() || undefined };
+  const r = await throughFailover(["preview", "replays"], { ...request, unfinished: "restart" });
+  if (!r.total) throw new Error(["No consumed messages match.", ...omissionsOf(r)].join(" "));
+  const unfinished = (await get(["replays"])).some((/** @type {Replay} */ o) => ["source", "target", "selector", "correlationId"].every((key) => o[key] === r[key]));
+  if (unfinished) throw new Error("A replay with the same filters and target is unfinished. Continue or abandon it first.");
+  const text = [
+    `The messages were ${periodOf(r)}.`,
+    r.repeats && `${count(r.repeats)} copies from earlier replays are left out, because the period has their originals.`,
+    r.creates && `${r.creates} does not exist, so the replay creates it.`,
+    ...omissionsOf(r),
+  ].filter(Boolean).join(" ");
+  const skipGaps = Boolean(r.gaps);
+  const confirmed = await ask(`Replay ${count(r.total)} message(s) to ${r.target}?`, { text, action: skipGaps ? "Replay without the missing messages" : "Replay", danger: skipGaps });
+  return confirmed && { ...request, until: r.until, skipGaps };
+}
+
+/**
+ * Creates the section that shows the unfinished replays of a queue or subscription.
+ * @param {Source} source
+ * @returns {import("./parts.js").View & {begin: (filters: Record<string, string>) => Promise<void>}}
+ */
+export function replaySection(source) {
+  const root = el("div", { class: "replays", "aria-live": "polite" });
+  const cards = new Map(); // by the id of the replay
+
+  /** @param {Replay} r */
+  function show(r) {
+    if (!cards.has(r.id)) cards.set(r.id, root.appendChild(card(r)));
+    const shown = cards.get(r.id), mine = running.has(r.id);
+    const state = !mine ? `unfinished, last run by ${r.user}` : r.waiting ? "waiting until the target has space" : "running";
+    shown.querySelector("output").textContent = `${count(r.sent)} of ${count(r.total)} sent: ${state}`;
+    shown.querySelector("progress").value = r.sent / r.total;
+    shown.querySelectorAll("button").forEach((/** @type {HTMLElement} */ b) => (b.hidden = mine !== (b.textContent === "Stop")));
+  }
+
+  /** @param {Replay} r */
+  function card(r) {
+    const filters = { selector: r.selector, correlationId: r.correlationId };
+    const abandon = async () => {
+      if (await ask("Abandon the replay?", { text: "The messages that it has sent stay in their target. A new replay would send them again.", action: "Abandon", danger: true })) await remove(["replays", r.id]);
+    };
+    return el("div", { class: "card" },
+      el("p", {}, `Replay to ${r.target} of the messages ${periodOf(r)} `, el("small", {}, Object.values(filters).filter(Boolean).join(", "))),
+      el("progress"),
+      el("div", { class: "bar" }, el("output"),
+        button("Stop", () => void running.delete(r.id)),
+        button("Continue", () => act(root, () => run({ ...source, ...filters, to: r.to, unfinished: "resume" })), { role: "operator" }),
+        button("Abandon …", () => act(root, abandon), { role: "operator", danger: true })));
+  }
+
+  /**
+   * Begins or resumes a replay, and returns the text of its result.
+   * @param {Record<string, any>} request
+   */
+  async function run(request) {
+    let r = await throughFailover(["replays"], request);
+    running.add(r.id);
+    try {
+      while (!r.done && running.has(r.id)) {
+        show(r);
+        r = await throughFailover(["replays", r.id, "continue"]);
+      }
+    } catch (/** @type {any} */ e) {
+      throw new Error(`${e.message}. At least ${count(e.done?.sent ?? r.sent)} of ${count(r.total)} messages were sent. “Continue” sends the rest without duplicates.`, { cause: e });
+    } finally {
+      running.delete(r.id);
+    }
+    if (!r.done) return `Stopped after ${count(r.sent)} of ${count(r.total)} messages`;
+    if (r.total) await remove(["replays", r.id]);
+    const result = `${count(r.sent)} message(s) sent to ${r.target}`;
+    if (omissionsOf(r).length) throw new Error(`${result}, but the replay is incomplete. ${omissionsOf(r).join(" ")}`);
+    return result;
+  }
+
+  /** @param {Record<string, string>} filters */
+  const begin = (filters) => act(root, async (/** @type {(text: string) => void} */ say) => {
+    if (!filters.from) throw new Error("Choose the beginning of the period first.");
+    const request = await confirm({ ...source, ...filters }, say);
+    return request && run(request);
+  });
+
+  async function refresh() {
+    const all = (await get(["replays"])).filter((/** @type {Replay} */ r) => Object.entries(source).every(([key, value]) => (r[key] ?? "") === value));
+    for (const [id, shown] of cards) {
+      if (running.has(id) || all.some((/** @type {Replay} */ r) => r.id === id)) continue;
+      shown.remove();
+      cards.delete(id);
+    }
+    all.filter((/** @type {Replay} */ r) => !running.has(r.id) || !cards.has(r.id)).forEach(show);
+  }
+  return { root, refresh, begin };
+}

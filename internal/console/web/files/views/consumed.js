@@ -1,0 +1,47 @@
+// The consumed messages of a queue or a durable subscription.
+
+import { button, el, to } from "../dom.js";
+import { bytes, moment } from "../format.js";
+import { act } from "../act.js";
+import { download } from "../download.js";
+import { preview } from "../messages.js";
+import { hint } from "../parts.js";
+import { replaySection } from "../replay.js";
+import { filterInputs, filters, pagedSearch } from "./search.js";
+
+const defaultPeriod = 3600 * 1000; // milliseconds
+
+/**
+ * @param {string[]} path
+ * @param {Record<string, string>} query
+ * @returns {import("../parts.js").View}
+ */
+export default function consumed(path, query) {
+  const [kind, name] = path, client = query.client ?? "", inQueue = kind === "queues";
+  const route = inQueue ? [kind, name, "consumed"] : ["subscription", "consumed"], fixed = inQueue ? {} : { client, name };
+  const time = (/** @type {string} */ key, /** @type {string} */ label, /** @type {string | undefined} */ value) =>
+    el("label", {}, label, " ", el("input", { type: "datetime-local", step: 1, name: key, value: moment(value).replace(" ", "T") }));
+  const list = pagedSearch(path, {
+    route, fixed,
+    fields: [time("from", "From", query.from ?? new Date(Date.now() - defaultPeriod).toISOString()), time("until", "until", query.until),
+      ...filterInputs({ correlationId: filters.correlationId, selector: filters.selector }, query)],
+    columns: [
+      { label: "Consumed", value: (m) => moment(m.consumed) },
+      { label: "Message ID", value: (m) => m.id, cell: (m) => el("a", { href: to(["trace"], { id: m.id }) }, m.id) },
+      { label: "Correlation ID", value: (m) => m.correlationId },
+      { label: "Body", value: (m) => preview(m.body), cell: (m) => el("span", { class: "preview" }, preview(m.body)) },
+      { label: "Size", number: true, value: (m) => bytes(m.size) },
+      { label: "Consumer", value: (m) => m.consumer },
+    ],
+  });
+  const replays = replaySection(inQueue ? { queue: name } : { client, subscription: name });
+  const root = el("section", { class: "consumed" },
+    el("div", { class: "bar" },
+      el("h1", {}, el("a", { href: to([kind]) }, inQueue ? "Queues" : "Durable subscribers"), " / ", el("a", { href: to([kind, name], { client }) }, name), " / consumed messages"),
+      button("Download", () => act(root, (/** @type {(text: string) => void} */ say) => download(`${name}-consumed`, route, { ...fixed, ...list.search() }, say))),
+      button("Replay …", () => replays.begin(list.search()), { role: "operator" })),
+    hint("The history has the persistent messages that consumers have acknowledged. A download or a replay takes all that match the search."),
+    replays.root, list.root);
+  replays.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
+  return { root, refresh: async () => void (await Promise.all([list.refresh(), replays.refresh()])) };
+}

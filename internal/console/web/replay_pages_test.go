@@ -1,0 +1,55 @@
+package web_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/window"
+)
+
+// TestPagesReplay downloads and replays consumed messages, and continues a replay that another program has left unfinished.
+func TestPagesReplay(t *testing.T) {
+	if os.Getenv("QUORATE_PAGES") == "" {
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
+	}
+	s := open(t, false)
+	page, address := window.Open(t.Context(), t), strings.TrimPrefix(s.url, "http://")
+	page.Visit(address, "#/queues")
+	page.Call("/queues/orders/messages", `{"text":"<i>order 1</i>","correlationId":"a","properties":{"rate":{"double":2}}}`)
+	page.Call("/queues/orders/messages", `{"text":"order 2"}`)
+	s.Consume(t, "orders", 2)
+
+	page.Visit(address, "#/queues/orders")
+	page.Click(`a[href="#/queues/orders/consumed"]`)
+	page.Run(`URL.createObjectURL = (blob) => (blob.text().then((text) => (window.saved = text)), "#")`)
+	page.Run(`HTMLAnchorElement.prototype.click = () => {}`) // the browser must not write a file
+	page.See(".consumed td", "<i>order 1</i>")
+	page.Press("Download")
+	page.See("dialog", "2 message(s) saved as orders-consumed.jsonl")
+	page.Confirm()
+	page.Until(`window.saved?.split("\n").length === 3 && window.saved.includes(%s)`, `"rate":{"double":2}`)
+
+	page.Choose("input[name=correlationId]", "a")
+	page.Press("Replay …")
+	page.Enter("to", "repair")
+	page.See("dialog", "Replay 1 message(s) to queue://repair?")
+	page.See("dialog", "queue://repair does not exist")
+	page.Confirm()
+	page.See("dialog", "1 message(s) sent to queue://repair")
+	page.Confirm()
+	page.Absent(".replays .card")
+
+	page.Call("/replays", `{"queue":"orders","from":"2020-01-01T00:00:00Z","to":"repair"}`)
+	page.See(".replays output", "0 of 2 sent: unfinished")
+	page.EveryLook("consumed")
+	page.Press("Continue")
+	page.See("dialog", "2 message(s) sent to queue://repair")
+	page.Confirm()
+
+	page.Run(`location.hash = "#/queues/repair"`)
+	page.See("td", "order 2")
+	page.Press("Download")
+	page.See("dialog", "3 message(s) saved as repair.jsonl")
+	page.Until(`window.saved.match(/"QuorateReplay":/g)?.length === 3`)
+}
