@@ -11,7 +11,10 @@ import (
 //
 // If handle returns nil, Consume acknowledges the message. If it returns an error, Consume rejects the message as
 // [Delivery.Nack] does, and continues. After an error while ctx is done, the message returns to its queue instead.
-// Consume leaves a message alone if handle has acknowledged or rejected it, for example with [Tx.Ack].
+// Consume leaves a message alone if handle has acknowledged or rejected it.
+//
+// If handle acknowledges the message with [Tx.Ack] and returns an error before the commit, Consume aborts that transaction.
+// It rejects the message if the transaction was aborted or its commit refused, whatever handle returns.
 func (c *Client) Consume(ctx context.Context, spec Spec, handle func(context.Context, *Delivery) error) (err error) {
 	s, err := c.Subscribe(ctx, spec)
 	if err != nil {
@@ -38,10 +41,15 @@ func (c *Client) Consume(ctx context.Context, spec Spec, handle func(context.Con
 
 // conclude settles a delivery according to the outcome of its handler.
 func (d *Delivery) conclude(ctx context.Context, outcome error) error {
+	tx := d.tx.Load()
+	if tx != nil && outcome != nil {
+		_ = tx.Abort(ctx) // an error means that it has ended already, or ends with its connection
+	}
+	undone := tx != nil && tx.rolledBack.Load() // the client would hold the message for good
 	switch {
-	case d.settled.Load():
+	case d.settled.Load() && !undone:
 		return nil
-	case outcome == nil:
+	case outcome == nil && !undone:
 		return d.AckAsync(nil)
 	case ctx.Err() != nil: // the handler was interrupted, which says nothing about the message
 		return ctx.Err()

@@ -179,6 +179,7 @@ func (u *unsettled) abandonedSince(l *connection) bool {
 // covers. tx may be nil.
 func (d *Delivery) settlement(refused bool, tx *Tx, r receipt) (packet, []received) {
 	d.settled.Store(true)
+	d.tx.Store(tx)
 	var covered []received
 	if d.sub.spec.Cumulative {
 		covered = d.sub.unsettled.take(d, refused)

@@ -22,10 +22,12 @@ type Delivery struct {
 	conn     *connection
 	sub      *Subscription
 	contents contents
-	handle   any         // protocol data for the acknowledgement
-	number   uint64      // see unsettled.add
-	acked    bool        // already acknowledged by ackAtOnce
-	settled  atomic.Bool // the application has acknowledged or rejected it, or tried to
+	handle   any    // protocol data for the acknowledgement
+	number   uint64 // see unsettled.add
+	acked    bool   // already acknowledged by ackAtOnce
+
+	settled atomic.Bool        // the application has acknowledged or rejected it, or tried to
+	tx      atomic.Pointer[Tx] // the transaction of the last such attempt, or nil
 }
 
 // A BodyKind is the JMS type of a received message. It says what Delivery.Body holds.

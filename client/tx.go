@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // errTxEnded is neither ErrLost nor a ServerError, because the transaction may have been committed.
@@ -18,7 +19,8 @@ var errTxEnded = errors.New("the transaction has already ended")
 // The client still holds the deliveries that it has received since the reconnect. After a failed batch, either process
 // those again, or unsubscribe to return them. A cumulative subscription returns them by itself; see [Spec].
 type Tx struct {
-	c *Client
+	c          *Client
+	rolledBack atomic.Bool // it was aborted, or the broker has refused its commit
 
 	mu         sync.Mutex
 	conn       *connection
@@ -155,6 +157,7 @@ func (tx *Tx) rollBack() {
 
 // release returns the acknowledged deliveries of an aborted transaction to their subscriptions. mu is held.
 func (tx *Tx) release() {
+	tx.rolledBack.Store(true)
 	for u, covered := range tx.cumulative.covered {
 		u.restore(tx.conn, covered)
 	}
@@ -205,8 +208,10 @@ func (tx *Tx) requestEnd(s step, result chan<- error) error {
 	}
 	count(1)
 	err := l.callAsync(func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) }, func(err error) {
-		if _, refused := errors.AsType[*ServerError](err); refused && len(subs) > 0 { // even if the caller has stopped waiting
-			l.fail(err)
+		if _, refused := errors.AsType[*ServerError](err); refused { // even if the caller has stopped waiting
+			if tx.rolledBack.Store(true); len(subs) > 0 {
+				l.fail(err)
+			}
 		}
 		count(-1)
 		result <- err

@@ -176,6 +176,60 @@ func TestConsume(t *testing.T) {
 	})
 }
 
+// With a prefetch of 1, a message that the client kept would stop the consumer.
+func TestConsumeRejectsTheMessageOfAFailedTransaction(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("q", "aborted", "aborted without an error", "left open", "committed", "last")
+		ctx, cancel := context.WithCancel(u.ctx)
+		defer cancel()
+		err := u.Consume(ctx, client.Spec{Destination: "q", Prefetch: 1}, func(ctx context.Context, d *client.Delivery) error {
+			if string(d.Body) == "last" {
+				cancel()
+				return nil
+			}
+			tx, err := u.Begin(ctx)
+			u.must(err)
+			u.must(tx.Ack(d))
+			switch string(d.Body) {
+			case "aborted":
+				u.must(tx.Abort(ctx))
+			case "aborted without an error":
+				return tx.Abort(ctx)
+			case "committed":
+				u.must(tx.Commit(ctx))
+			}
+			return errors.New("no")
+		})
+		if !errors.Is(err, context.Canceled) || u.Stats().Connects != 1 {
+			t.Errorf("Consume returns %v, with %+v", err, u.Stats())
+		}
+		u.send("ActiveMQ.DLQ", "end")
+		u.receive(u.subscribe(client.Spec{Destination: "ActiveMQ.DLQ"}), "aborted?", "aborted without an error?", "left open?", "end")
+	})
+}
+
+func TestConsumeRejectsTheMessageOfARefusedCommit(t *testing.T) {
+	u := open(t).dial(t, "tcp", client.Options{})
+	u.send("q", "refused", "last")
+	ctx, cancel := context.WithCancel(u.ctx)
+	defer cancel()
+	err := u.Consume(ctx, client.Spec{Destination: "q", Prefetch: 1}, func(ctx context.Context, d *client.Delivery) error {
+		if string(d.Body) == "last" {
+			cancel()
+			return nil
+		}
+		tx, err := u.Begin(ctx)
+		u.must(err)
+		u.must(tx.Ack(d))
+		u.must(tx.Send(&client.Message{Destination: "out", Headers: []client.Header{{Name: "AMQ_SCHEDULED_CRON", Value: "never"}}}))
+		return tx.Commit(ctx)
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("Consume returns %v", err)
+	}
+	u.receive(u.subscribe(client.Spec{Destination: "ActiveMQ.DLQ"}), "refused?")
+}
+
 func TestConsumeContinuesAfterAFailover(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("q", "a")
