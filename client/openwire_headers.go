@@ -218,10 +218,10 @@ func properties(hs []frame.Header, encoded []byte) []frame.Header {
 	all, _ := wire.DecodeMap(encoded) // Delivery.Properties reports malformed properties
 	for _, p := range all {
 		switch p.Name {
-		case "content-length", "persistent", "redelivered", "original-destination", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer",
+		case "content-length", "persistent", "redelivered", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer",
 			"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq", "JMSCorrelationID", "JMSReplyTo", "JMSType", "JMSPriority", "JMSExpiration":
 			continue
-		case "correlation-id", "type", "reply-to", "JMSXGroupID":
+		case "correlation-id", "type", "reply-to", "JMSXGroupID", "original-destination":
 			if _, isSet := lookUp(hs, p.Name); isSet {
 				continue
 			}

@@ -20,7 +20,7 @@ func TestPropertiesDoNotPassForHeaders(t *testing.T) {
 		{text, "duplicate-id", "1", false},
 		{text, "JMSXUserID", "admin", false},
 		{text, "redelivered", "true", false},
-		{text, "original-destination", "/queue/other", false},
+		{text, "original-destination", "/queue/other", true},
 		{text, "transformation", "jms-byte", true},
 		{mapped, "transformation", "jms-map-json", true},
 		{text, "type", "order", true},

@@ -333,6 +333,7 @@ func TestHeadersAreTheSameWithBothProtocols(t *testing.T) {
 				{Name: "priority", Value: "7"}, {Name: "expires", Value: "99999999999999"}, {Name: "correlation-id", Value: "c"},
 				{Name: "type", Value: "T"}, {Name: "JMSXGroupID", Value: "g"}, {Name: "JMSXGroupSeq", Value: "3"},
 				{Name: "reply-to", Value: "/topic/answers"}, {Name: "colour", Value: "r\u00f6d: yes"}, {Name: "ack", Value: "forged"}, {Name: "transaction", Value: "forged"},
+				{Name: "original-destination", Value: "/queue/first"},
 			}}
 			var got []string
 			var subs []*client.Subscription
