@@ -38,7 +38,7 @@ func Java(id string) *time.Location {
 }
 
 // Variable returns the zone that a value of the variable TZ names, or nil. An offset in a rule such as
-// CST-8 counts westward, so its sign is the opposite of Java's.
+// CST-8 counts westward. GMT+8 is such a rule too, but Java, and so ActiveMQ, reads it as eight hours east.
 func Variable(value string) *time.Location {
 	value = strings.TrimPrefix(value, ":")
 	if filepath.IsAbs(value) {
@@ -46,10 +46,7 @@ func Variable(value string) *time.Location {
 		zone, _ := time.LoadLocationFromTZData(value, data)
 		return zone
 	}
-	if zone, err := time.LoadLocation(value); err == nil {
-		return zone
-	}
-	return cmp.Or(ofRule(value), Java(value))
+	return cmp.Or(Java(value), ofRule(value))
 }
 
 // ofRule returns the zone of a rule such as CET-1CEST,M3.5.0,M10.5.0/3, or nil. Package time understands such a
