@@ -33,7 +33,7 @@ const (
 
 // jettyRestriction matches the words, beyond those of suggestsRestriction, in the properties by which Jetty selects requests,
 // stops serving, or loads files and classes that can restrict access.
-var jettyRestriction = regexp.MustCompile(`\b(hosts?|address(es)?|ports?|targets?|context path|alias(es)?|protocols?|channel|inherit|` +
+var jettyRestriction = regexp.MustCompile(`\b(hosts?|address(es)?|ports?|targets?|context path|alias(es)?|protocols?|connectors?|unix|channel|inherit|` +
 	`available|accepting|enabled?|disabled?|dry|only|includes?|excludes?|methods?|` +
 	`resource|war|descriptors?|param(eter)?s?|configuration|class(es)?|filters?|servlets?|handlers?|rules?|constraints?|realm)\b`)
 

@@ -36,6 +36,7 @@ func TestPlainJettySettings(t *testing.T) {
 	for property, harmless := range map[string]bool{
 		"baseResourceAsString": true, "serverInfo": true, "tempDirectoryPersistent": true, "propertyOfTheNextRelease": true,
 		"virtualHosts": false, "protectedTargets": false, "available": false, "allowedNetworks": false, "initParameter": false,
+		"connectorNames": false, "unixDomainPath": false,
 	} {
 		write(t, map[string]string{
 			"activemq.xml": `<beans><broker/><import resource="jetty.xml"/></beans>`,
