@@ -3,6 +3,7 @@ package install
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,7 +50,7 @@ func (r release) replaces(pod int, change func()) {
 }
 
 func TestChartRestartsOnePodAtATime(t *testing.T) {
-	r := installReady(t, "image.tag=v1")
+	r := installReady(t, "admissionPolicy=true,image.tag=v1")
 	r.report(0, "False")
 	r.kubectl.run("wait", "pdb/quorate", "--for=jsonpath={.status.currentHealthy}=2", "--timeout=4m")
 	r.write("eviction", `{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "quorate-1"}}`)
@@ -77,11 +78,23 @@ func TestChartRestartsOnePodAtATime(t *testing.T) {
 }
 
 func TestChartWithoutPoliciesRefusesASecondRestart(t *testing.T) {
-	r := installReady(t, "admissionPolicy=false,users.ann=a")
+	r := installReady(t, "users.ann=a")
 	r.report(0, "False")
 	r.upgrade.run("--set", "users.bob=b") // restarts no pod
 	refusal := r.upgrade.expect(1, "would restart quorate-1 while quorate-0 is not ready", "--set", "image.tag=v2")
 	r.env.run("sh", "-c", regexp.MustCompile(`(?m)^kubectl.*`).FindString(refusal))
 	r.upgrade.run("--set", "image.tag=v2")
 	r.kubectl.expect(0, "OnDelete", "get", "statefulset/quorate", "-o", "jsonpath={.spec.updateStrategy.type}")
+}
+
+// Many teams have rights only in their namespace.
+func TestChartNeedsNoClusterRights(t *testing.T) {
+	template := command(t, tool(t, "kubernetes")+"/bin/helm").with("template", "mq", chartDir, "--kube-version=1.34.0")
+	namespaced := []string{"ConfigMap", "PodDisruptionBudget", "Role", "RoleBinding", "Secret", "Service", "ServiceAccount", "StatefulSet"}
+	for line := range strings.Lines(template.run()) {
+		if kind, ok := strings.CutPrefix(line, "kind: "); ok && !slices.Contains(namespaced, strings.TrimSpace(kind)) {
+			t.Errorf("the default values create a %s", kind)
+		}
+	}
+	template.expect(0, "kind: ValidatingAdmissionPolicy", "--set", "admissionPolicy=true")
 }

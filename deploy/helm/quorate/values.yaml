@@ -68,9 +68,9 @@ service:
 # Time allowed for a node to transfer leadership, move its clients and stop.
 terminationGracePeriodSeconds: 60
 
-# Whether admission policies keep a rolling update from restarting a pod while another pod is down. They need
+# helm upgrade refuses to begin while a pod is down. Admission policies hold back every other rolling update too. They need
 # Kubernetes 1.30, and the right to create a ValidatingAdmissionPolicy, which has no namespace. See docs/kubernetes.md.
-admissionPolicy: true
+admissionPolicy: false
 
 # required: no two nodes share a machine. preferred: nodes share a machine only if there are too few machines.
 antiAffinity: required

@@ -28,7 +28,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{- /* The end of the names of one cluster's admission policies, or nothing if the cluster has none. Policies have no namespace. */}}
 {{- define "quorate.policy" -}}
-{{- $wanted := and (ne (toString .Values.admissionPolicy) "false") (gt (int .Values.replicas) 1) }}
+{{- $wanted := and .Values.admissionPolicy (gt (int .Values.replicas) 1) }}
 {{- if and $wanted (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}{{ include "quorate.name" . }}.{{ .Release.Namespace }}{{ end }}
 {{- end }}
 
