@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"slices"
 
 	"github.com/quorate/quorate/internal/base/varint"
 	"github.com/quorate/quorate/internal/message"
@@ -155,14 +156,29 @@ func (r *record) copyID() copyID { return copyID{r.place.Home, r.pos.Seq} }
 
 func (r *record) isArrival() bool { return r.kind == store.Enqueued || r.kind == store.Copied }
 
-// hasKey reports whether keys, from a record, include one of wanted.
-func hasKey(keys []byte, wanted []uint32) bool {
-	for ; len(keys) >= keySize; keys = keys[keySize:] {
-		key := binary.LittleEndian.Uint32(keys)
-		for _, w := range wanted {
-			if w == key {
-				return true
-			}
+// A keySet has the keys of the names that a reader wants.
+type keySet struct {
+	keys  []uint32
+	begin [1 << 13]bool // indexed by the low bits of a key
+}
+
+func newKeySet(names ...string) *keySet {
+	s := new(keySet)
+	for _, name := range names {
+		if key := keyOf([]byte(name)); name != "" {
+			s.keys, s.begin[key%uint32(len(s.begin))] = append(s.keys, key), true
+		}
+	}
+	return s
+}
+
+// occursIn reports whether one of the keys is at any offset of b. That rules out a block much faster than decoding it.
+func (s *keySet) occursIn(b []byte) bool {
+	var key uint32
+	for i, c := range b {
+		key = key>>8 | uint32(c)<<24
+		if s.begin[key%uint32(len(s.begin))] && i >= keySize-1 && slices.Contains(s.keys, key) {
+			return true
 		}
 	}
 	return false

@@ -6,9 +6,11 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 const (
@@ -37,21 +39,23 @@ type consumedReader struct {
 	q           *Query
 	from, until int64
 	selects     func(*message.Message) bool // nil if the query needs no header
-	keys        []uint32                    // of the correlation id, or nil
+	keys        *keySet                     // of the correlation id, or nil
 
-	arrivals map[*block]map[copyID]arrival
+	arrivals map[*block][]arrival // those in the query's queue, in the order of their ids
+	last     *block               // of the last arrival that was looked up
 	headers  message.HeaderScanner
 	size     int
 }
 
 type arrival struct {
+	id           copyID
 	sender, keys []byte
 	header, body store.Span
 }
 
 // readLocal answers a query, whose cursor is set, from this node's files.
 func (h *History) readLocal(ctx context.Context, q *Query) (part, error) {
-	r := &consumedReader{reader: h.newReader(), q: q, Next: q.After, until: math.MaxInt64, arrivals: map[*block]map[copyID]arrival{}}
+	r := &consumedReader{reader: h.newReader(), q: q, Next: q.After, until: math.MaxInt64, arrivals: map[*block][]arrival{}}
 	defer r.close()
 	if err := r.compile(); err != nil {
 		return part{}, err
@@ -85,7 +89,7 @@ func (r *consumedReader) compile() (err error) {
 		r.until = q.Until.UnixMilli()
 	}
 	if q.CorrelationID != "" {
-		r.keys = []uint32{keyOf([]byte(q.CorrelationID))}
+		r.keys = newKeySet(q.CorrelationID)
 	}
 	if q.Selector != "" {
 		if r.selects, err = r.h.o.Selector(q.Selector); err != nil {
@@ -157,11 +161,12 @@ func (r *consumedReader) load(left *record) (m *encoded, missing string) {
 	case left.at < r.floor:
 		return nil, "they are older than usage.history"
 	}
-	a, kept := r.arrivalOf(left)
+	a, excluded := r.arrivalOf(left)
+	kept := a != nil
 	if !kept {
-		a = arrival{keys: left.keys, header: left.header}
+		a = &arrival{keys: left.keys, header: left.header}
 	}
-	if r.keys != nil && a.header.Size > 0 && !hasKey(a.keys, r.keys) {
+	if excluded || r.keys != nil && a.header.Size > 0 && !r.keys.occursIn(a.keys) {
 		return nil, ""
 	}
 	header, err := r.bytes(a.header)
@@ -198,27 +203,56 @@ func (r *consumedReader) matches(header []byte) bool {
 	return (r.keys == nil || m.CorrelationID == r.q.CorrelationID) && (r.selects == nil || r.selects(m))
 }
 
-func (r *consumedReader) arrivalOf(left *record) (arrival, bool) {
-	k := r.blockAt(left.arrived)
-	if k == len(r.blocks) || r.blocks[k].first > left.arrived {
-		return arrival{}, false
-	}
-	b := r.blocks[k]
-	all, known := r.arrivals[b]
-	if !known {
-		if len(r.arrivals) == maxArrivals {
-			clear(r.arrivals)
+// blockOf returns the block that covers an entry, or nil.
+func (r *consumedReader) blockOf(i wal.Index) *block {
+	if b := r.last; b == nil || i < b.first || i > b.last {
+		if k := r.blockAt(i); k < len(r.blocks) && r.blocks[k].first <= i {
+			r.last = r.blocks[k]
+		} else {
+			r.last = nil
 		}
-		all = map[copyID]arrival{}
-		for s, err := r.scan(b); err == nil && s.next(); {
-			if s.isArrival() && r.isPlace(s.place) {
-				all[s.copyID()] = arrival{s.actor, s.keys, s.header, s.body}
+	}
+	return r.last
+}
+
+// arrivalsIn returns the arrivals of a block. It returns none, but not nil, if none can have the query's correlation id.
+func (r *consumedReader) arrivalsIn(b *block) []arrival {
+	all, known := r.arrivals[b]
+	if known {
+		return all
+	}
+	if len(r.arrivals) == maxArrivals {
+		clear(r.arrivals)
+	}
+	switch s, err := r.scan(b); {
+	case err != nil:
+	case r.keys != nil && !r.keys.occursIn(s.in.B):
+		all = []arrival{}
+	default:
+		for s.next() {
+			if s.isArrival() && !s.place.InBin && r.isPlace(s.place) {
+				all = append(all, arrival{s.copyID(), s.actor, s.keys, s.header, s.body})
 			}
 		}
-		r.arrivals[b] = all
 	}
-	a, kept := all[left.copyID()]
-	return a, kept
+	r.arrivals[b] = all
+	return all
+}
+
+// arrivalOf returns the arrival of a message, if the history has it. excluded says that its correlation id is not the query's.
+func (r *consumedReader) arrivalOf(left *record) (a *arrival, excluded bool) {
+	b := r.blockOf(left.arrived)
+	if b == nil {
+		return nil, false
+	}
+	all := r.arrivalsIn(b)
+	i, found := slices.BinarySearchFunc(all, left.copyID(), func(a arrival, id copyID) int {
+		return cmp.Or(cmp.Compare(a.id.home, id.home), cmp.Compare(a.id.seq, id.seq))
+	})
+	if !found {
+		return nil, all != nil && len(all) == 0
+	}
+	return &all[i], false
 }
 
 // add adds a message, and reports whether the part has space for another.

@@ -76,7 +76,7 @@ type searcher struct {
 	*reader
 	Found
 	q       *Search
-	keys    []uint32
+	keys    *keySet
 	ids     [2]map[string]bool // the messages that are followed, and those among them that only correlate
 	current *Subject           // of the last arrival, or nil
 	pending map[store.QueueID]map[store.Seq]*followed
@@ -91,11 +91,7 @@ type followed struct {
 func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index) Found {
 	s := &searcher{reader: h.newReader(), q: q, ids: [2]map[string]bool{{}, {}}, pending: map[store.QueueID]map[store.Seq]*followed{}}
 	defer s.close()
-	for _, name := range slices.Concat(q.IDs, q.CorrelationIDs, []string{q.TraceID}) {
-		if name != "" {
-			s.keys = append(s.keys, keyOf([]byte(name)))
-		}
-	}
+	s.keys = newKeySet(slices.Concat(q.IDs, q.CorrelationIDs, []string{q.TraceID})...)
 	for k, next := 0, wal.Index(firstEntry); next <= through; k++ {
 		if k == len(s.blocks) || ctx.Err() != nil {
 			rest := s.gapBefore(k, next, through)
@@ -126,13 +122,16 @@ func (s *searcher) addGap(g *Gap) {
 // searchBlock reports whether it could read all that it needed.
 func (s *searcher) searchBlock(b *block) (complete bool) {
 	in, err := s.scan(b)
-	for complete = err == nil; err == nil && in.next(); {
+	if err != nil || len(s.pending) == 0 && !s.keys.occursIn(in.in.B) {
+		return err == nil
+	}
+	for complete = true; in.next(); {
 		r := &in.record
 		if r.kind != store.Copied {
 			s.current = nil
 		}
 		named := r.kind != store.Copied && r.kind != store.Emptied && r.kind != store.Uploaded
-		if named && hasKey(r.keys, s.keys) && !s.identify(r) {
+		if named && s.keys.occursIn(r.keys) && !s.identify(r) {
 			complete = false
 		}
 		if s.current != nil || len(s.pending) > 0 {
@@ -184,7 +183,9 @@ func (s *searcher) follow(r *record) {
 		subject := s.current
 		if f := s.pending[r.place.Home][r.pos.Seq]; f != nil {
 			subject = f.Subject
-			delete(s.pending[r.place.Home], r.pos.Seq)
+			if delete(s.pending[r.place.Home], r.pos.Seq); len(s.pending[r.place.Home]) == 0 {
+				delete(s.pending, r.place.Home)
+			}
 		}
 		isExit := !r.place.InBin || r.reason == store.ReasonConsumed
 		if subject != nil && isExit && !r.place.Subscription.IsInternal() {
