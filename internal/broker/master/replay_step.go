@@ -3,6 +3,7 @@ package master
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -80,6 +81,9 @@ func (s *Scope) replayPage(ctx context.Context, ms *master, r *Replay) (err erro
 		r.Number += history.MaxPage // an interrupted step may have used numbers for messages that are now missing
 	}
 	r.After, r.Done = page.Next, page.Done
+	if missing := r.Total - r.Sent - r.Unrouted; r.Done && missing > 0 && len(r.Gaps) == 0 { // a restored cluster has another history
+		r.Gaps = []string{fmt.Sprintf("The history has lost %d of the messages since the replay began.", missing)}
+	}
 	return nil
 }
 
@@ -159,6 +163,6 @@ func (r *Replay) repeatTest() func(*message.Message) bool {
 		if !ownCopy || consumed < r.From.UnixMilli() {
 			return false
 		}
-		return err == nil && selected(m.Without(propReplay).Without(propReplaySource).Without(propReplayConsumed))
+		return r.Selector == "" || err == nil && selected(m.Without(propReplay).Without(propReplaySource).Without(propReplayConsumed))
 	}
 }

@@ -131,6 +131,21 @@ func TestReplayOfEarlierReplays(t *testing.T) {
 	})
 }
 
+func TestReplayReportsMessagesThatItHasCountedButNotFound(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	a := r.connect("a")
+	a.sends(q, 1, 1)
+	a.subscribe(broker.Spec{Destination: q})
+	a.consumes(t, 1, 1)
+	p := r.beginReplay(ReplayRequest{Queue: "q"})
+	if err := r.b.current().changeReplay(t.Context(), p.ID, func(stored *Replay) { stored.After.N++ }); err != nil {
+		t.Fatal(err)
+	}
+	if p = r.continueReplay(p); !p.Done || len(p.Gaps) != 1 {
+		t.Errorf("got %+v", p)
+	}
+}
+
 func TestReplayOfASubscriptionReachesNoOther(t *testing.T) {
 	r, topic := newRig(t, nil), topicNamed("t.a")
 	a, b := r.connect("a"), r.connect("b")
