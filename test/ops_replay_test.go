@@ -143,7 +143,7 @@ func (x *replayed) expect(s *quorateclient.Subscription, first, end int) {
 func (x *replayed) awaitDepth(want int) {
 	eventually(x.ctx, x.t, "the target is full", func() error {
 		depths, err := x.cluster.Depths(x.ctx)
-		if err == nil && depths["again"] != uint64(want) {
+		if err == nil && depths["queue://again"] != uint64(want) {
 			err = fmt.Errorf("the depths are %v", depths)
 		}
 		return err
