@@ -71,7 +71,7 @@ func periodVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Durat
 var timeLayouts = []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly, time.TimeOnly, "15:04"}
 
 // namedDays are the words for the beginning of a day, with their distance from today.
-var namedDays = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
+var namedDays = map[string]int{"yesterday": -1, "today": 0}
 
 // parseTime parses a time, or a duration from now. A time without a date means its next occurrence.
 func parseTime(text string, now time.Time) (time.Time, error) { return parseMoment(text, now, 1) }

@@ -52,7 +52,7 @@ func TestReplayRefusesMistakes(t *testing.T) {
 	for args, want := range map[string]string{
 		"message replay orders":                               "--from is required",
 		"message replay orders --from 90":                     "neither a time",
-		"message replay orders --from tomorrow":               "in the future",
+		"message replay orders --from 2999-01-01":             "in the future",
 		"message replay orders --from 1h --until 2h":          "is empty",
 		"message replay orders --from 1h --selector=":         "--selector is empty",
 		"message replay orders --from 1h --to topic://nobody": "would not keep the messages; nothing was sent",
