@@ -105,7 +105,7 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 		switch callee[strings.LastIndex(callee, ".")+1:] {
 		case "Post", "PostBatch":
 			return len(n.Args) == 2
-		case "internalConn", "newConn", "postCopies", "senderConn":
+		case "internalConn", "newConn", "operatorConn", "postCopies", "senderConn":
 			return pkg == "master" || pkg == "edge"
 		case "route", "routeFor":
 			return pkg == "master" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"
