@@ -72,7 +72,7 @@ func TestManagementThroughSlaves(t *testing.T) {
 	// A rival candidate can end the first term before its broker starts. Such a term has no history.
 	var earlier string
 	if first.store.PreviousTermIndex() != 0 {
-		earlier = "The history before"
+		earlier = "non-persistent messages before"
 	}
 	if st, err := third.admin.Transfer(t.Context(), second.name); err != nil || st.Node != first.name {
 		t.Fatalf("%s answers the transfer: %v", st.Node, err)
@@ -80,7 +80,7 @@ func TestManagementThroughSlaves(t *testing.T) {
 	ask(third, "POST", "/queues/q/purge", nil, nil) // waits for the new master
 	wantTrace("enqueued left", earlier)
 	first.crash()
-	wantTrace("", first.name)
+	wantTrace("enqueued left", first.name)
 
 	second.crash()
 	if err := third.admin.Ask(t.Context(), "GET", "/api/v1/destinations", nil, nil); err == nil || !strings.Contains(err.Error(), "not executed") {
