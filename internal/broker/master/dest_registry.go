@@ -134,7 +134,7 @@ func (reg *registry) newMailbox(d message.Destination, id store.QueueID, sub *st
 
 // recoverFrom initializes the mailbox from the state that earlier masters left in the store.
 func (b *mailbox) recoverFrom(q store.QueueInfo) {
-	b.tail, b.recoveredTail = uint64(q.Last), uint64(q.Last)
+	b.tail = uint64(q.Last)
 	b.countRecovered(q.Depth)
 	b.startExcess = volume{int64(q.Depth), int64(q.Bytes)}.over(b.policy())
 	if q.Depth > 0 && !b.prioritized {

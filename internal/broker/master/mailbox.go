@@ -69,31 +69,30 @@ type mailbox struct {
 	topicLedger *ledger.Counters // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 
 	// Only the shard uses the following fields.
-	machine       *queue.Machine
-	tail          uint64 // highest Seq in an arrival event; the store may be ahead
-	recoveredTail uint64 // highest Seq that earlier masters have assigned
-	dirty         bool
-	backlogged    bool         // as last counted in the pool
-	sharersLog    uint8        // base-2 logarithm; see setSharers
-	lowWindow     int          // see memoryPool.lowWindow
-	bytes         int          // memory of the machine, as last counted in the pool
-	largeTurns    []*largeTurn // the turns that no delivery uses yet
-	groupBytes    int          // see countGroups
-	browsers      []*browser
-	spill         spillKey // 0: nothing was spilled
-	offloaded     spillKey // the list of delivered non-persistent messages; see shard.offload
-	alarm         int64    // time of the next dispatch without an event
-	alarmAt       int      // index in the alarm heap plus 1; 0: no alarm
-	expiry        int64    // time of the next expiry scan
-	pulls         ordered.List[pullWaiter]
-	held          heldMessages
-	withheld      withheldMessages
-	startExcess   volume        // messages beyond the limits when this term began or they changed; see binsOverflow
-	dropLimit     volume        // the limits to which startExcess refers
-	purgeBin      store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
-	replays       *replayState  // nil unless a bridge fetches messages for a consumer
-	pendingMoves  int           // messages whose move out of the mailbox has not completed
-	deferred      []request     // page reads that wait until pendingMoves has dropped
+	machine      *queue.Machine
+	tail         uint64 // highest Seq in an arrival event; the store may be ahead
+	dirty        bool
+	backlogged   bool         // as last counted in the pool
+	sharersLog   uint8        // base-2 logarithm; see setSharers
+	lowWindow    int          // see memoryPool.lowWindow
+	bytes        int          // memory of the machine, as last counted in the pool
+	largeTurns   []*largeTurn // the turns that no delivery uses yet
+	groupBytes   int          // see countGroups
+	browsers     []*browser
+	spill        spillKey // 0: nothing was spilled
+	offloaded    spillKey // the list of delivered non-persistent messages; see shard.offload
+	alarm        int64    // time of the next dispatch without an event
+	alarmAt      int      // index in the alarm heap plus 1; 0: no alarm
+	expiry       int64    // time of the next expiry scan
+	pulls        ordered.List[pullWaiter]
+	held         heldMessages
+	withheld     withheldMessages
+	startExcess  volume        // messages beyond the limits when this term began or they changed; see binsOverflow
+	dropLimit    volume        // the limits to which startExcess refers
+	purgeBin     store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
+	replays      *replayState  // nil unless a bridge fetches messages for a consumer
+	pendingMoves int           // messages whose move out of the mailbox has not completed
+	deferred     []request     // page reads that wait until pendingMoves has dropped
 
 	gated bool // the mailbox is in shard.gated
 

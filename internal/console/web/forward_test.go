@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/internal/console/forward"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/security/webaccess"
 	"github.com/quorate/quorate/internal/testkit/ca"
@@ -215,7 +216,10 @@ func TestLostHistoryAgesOut(t *testing.T) {
 	}
 	s.Model.Node = twoMembers{s.Model.Node}
 	for i, want := range []string{"true", "true", "false"} { // each term takes a chunk, and two are kept
-		station.New(t, master.Config{TraceBytes: 1, TraceTerm: s.Model.Traces.Term(uint64(i+2), uint64(i+1))}).Send(t, "q", "text")
+		term := station.New(t, master.Config{TraceBytes: 1, TraceTerm: s.Model.Traces.Term(uint64(i+2), uint64(i+1))})
+		if _, err := term.Broker.Post(t.Context(), &message.Message{Destination: message.Topics("t")}); err != nil {
+			t.Fatal(err)
+		}
 		if _, body := s.do(request{path: "/api/v1/trace?id=x", user: "monitor"}); !strings.Contains(body, `"historyMissing":true,"historyLost":`+want) {
 			t.Errorf("term %d: %s", i+2, body)
 		}
