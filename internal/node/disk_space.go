@@ -36,6 +36,7 @@ type diskSpace struct {
 	log            atomic.Int64 // size of the log in bytes
 	used           atomic.Int64 // bytes of pending messages and the bin
 	garbage        atomic.Int64 // bytes that compactions can free
+	history        atomic.Int64 // bytes of the message history
 	tight          atomic.Bool  // see giveWay
 	polls          int
 	reserved       bool // this run has allocated the reserve file
@@ -69,7 +70,6 @@ func (n *Node) watchDiskSpace(ctx context.Context) error {
 
 // pollDiskSpace measures how many bytes clients may add to this node's disk.
 func (n *Node) pollDiskSpace() {
-	left := int64(math.MaxInt64)
 	n.space.log.Store(n.replica.LogSize())
 	if n.space.polls++; n.space.polls%usagePolls == 1 || n.space.available.Load() <= 0 {
 		u := n.store.Usage()
@@ -77,18 +77,27 @@ func (n *Node) pollDiskSpace() {
 		n.space.garbage.Store(u.Disk - u.Used - u.Bin)
 		n.checkStoreExists()
 	}
-	if usage, err := n.env.FS.GetDiskUsage(n.cfg.Store.Dir); err == nil && usage.TotalBytes > 0 {
-		total := int64(min(usage.TotalBytes, math.MaxInt64))
-		n.space.total.Store(total)
-		free := int64(min(usage.AvailBytes, math.MaxInt64))
-		left = free + n.updateReserveFile(free, total) - n.reservedSpace(total)
-		left += n.trimHistory(left, total)
+	left, total := n.measureDisk()
+	if n.trimHistory(left, total) { // a segment frees nothing while the store links it for pending messages
+		left, total = n.measureDisk()
+	}
+	if total > 0 {
 		n.giveWay(left, total)
-	} else {
-		n.trimHistory(left, 0)
 	}
 	n.space.available.Store(left)
 	n.replica.SetDisk(replica.Disk{Room: left, Used: n.space.used.Load()})
+}
+
+// measureDisk returns the space for clients and the size of the disk, or math.MaxInt64 and 0 if they are unknown.
+func (n *Node) measureDisk() (left, total int64) {
+	usage, err := n.env.FS.GetDiskUsage(n.cfg.Store.Dir)
+	if err != nil || usage.TotalBytes == 0 {
+		return math.MaxInt64, 0
+	}
+	total = int64(min(usage.TotalBytes, math.MaxInt64))
+	n.space.total.Store(total)
+	free := int64(min(usage.AvailBytes, math.MaxInt64))
+	return free + n.updateReserveFile(free, total) - n.reservedSpace(total), total
 }
 
 // errDeleted is the failure of a node whose store was deleted or moved. Further writes would go to
@@ -139,7 +148,8 @@ func (n *Node) spaceForClients() master.FreeSpace {
 	}
 	r := master.FreeSpace{Store: least.available, Where: least.node, Temp: own.available, Elsewhere: least == own && quorumHasSpace(st, ample)}
 	if own.available != math.MaxInt64 {
-		r.Temp -= total / 16 // a non-persistent backlog must leave space for persistent messages
+		// A non-persistent backlog must leave space for persistent messages. The history counts as such space, because it gives way.
+		r.Temp -= max(total/16-n.space.history.Load(), 0)
 	}
 	return r
 }

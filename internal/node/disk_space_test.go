@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -284,4 +285,45 @@ func TestRefusalEndsWithTheShortage(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the master has forgotten the refusal", func() bool { return b.RefusedSize() == 0 })
+}
+
+// watchedDisk calls a function before each measurement, once that function is set.
+type watchedDisk struct {
+	unequalDisks
+	before atomic.Pointer[func()]
+}
+
+func (d *watchedDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+	if before := d.before.Load(); before != nil {
+		(*before)()
+	}
+	return d.unequalDisks.GetDiskUsage(path)
+}
+
+// The history blocks no non-persistent producer. Its removal may free nothing, because the store links the same segments.
+func TestHistoryCountsAsSpaceOnlyUntilItIsRemoved(t *testing.T) {
+	t.Parallel()
+	disk := &watchedDisk{unequalDisks: unequalDisks{vfs.Default, new(sync.Map)}}
+	n := runNode(t, World{FS: disk}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0", "console": "off"}})
+	n.awaitReady()
+	if _, _, err := n.store.Digest(); err != nil { // ends a file of the history
+		t.Fatal(err)
+	}
+	kept := n.history.Status().Bytes
+	eventually(t, "the history counts as space for non-persistent messages", func() bool {
+		return n.spaceForClients().Temp == n.space.available.Load()-100<<30/16+kept
+	})
+
+	const left = 100 << 20
+	var first atomic.Int64
+	disk.before.Store(new(func() {
+		if available := n.space.available.Load(); available < 2*left {
+			first.CompareAndSwap(0, available)
+		}
+	}))
+	disk.free.Store(n.cfg.Store.Dir, 50<<30-n.space.available.Load()+left)
+	eventually(t, "the history has given way", func() bool { return first.Load() != 0 && n.history.Status().Bytes < kept })
+	if first.Load() != left {
+		t.Errorf("clients were offered %d bytes, want %d", first.Load(), left)
+	}
 }

@@ -72,17 +72,19 @@ func (n *Node) historyLimit() int64 {
 	return cmp.Or(n.cfg.Usage.HistoryLimit, n.space.total.Load()/historyShare, unknownDiskHistory)
 }
 
-// trimHistory is called at each disk poll, and returns the bytes that it has freed. left is the space for clients, and
+// trimHistory is called at each disk poll, and reports whether it has removed files. left is the space for clients, and
 // total the size of the disk, or 0. The history gives way before the disk is tight, and for a snapshot that lacks space.
-func (n *Node) trimHistory(left, total int64) int64 {
+func (n *Node) trimHistory(left, total int64) bool {
 	if n.history == nil {
-		return 0
+		return false
 	}
 	limit := n.historyLimit()
 	if n.space.polls%usagePolls == 1 && n.replica.Status().Refusal.Bytes > 0 {
 		limit = 0
 	}
-	return n.history.Trim(limit, left-2*tightMargin(total))
+	removed := n.history.Trim(limit, left-2*tightMargin(total))
+	n.space.history.Store(n.history.Status().Bytes)
+	return removed > 0
 }
 
 // historyStatus returns nil if the history is turned off.
