@@ -101,6 +101,13 @@ func (h *History) Read(ctx context.Context, q Query) (Page, error) {
 			break
 		}
 	}
+	for p.Gap != nil && p.Gap.Messages == 0 && p.Next.Entry <= p.Next.Through { // a lost file is a gap for each of its blocks
+		next, err := h.readAnywhere(ctx, &q)
+		if err != nil || !p.Gap.extend(next.Gap) { // the next page meets the error again
+			break
+		}
+		p.Next, q.After = next.Next, next.Next
+	}
 	page := Page{Gap: p.Gap, Next: p.Next, Done: p.Next.Entry > p.Next.Through}
 	for i := range p.Messages {
 		e := &p.Messages[i]

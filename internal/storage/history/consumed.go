@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
-	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 const (
@@ -42,7 +41,6 @@ type consumedReader struct {
 	keys        *keySet                     // of the correlation id, or nil
 
 	arrivals map[*block][]arrival // those in the query's queue, in the order of their ids
-	last     *block               // of the last arrival that was looked up
 	headers  message.HeaderScanner
 	size     int
 }
@@ -201,18 +199,6 @@ func (r *consumedReader) matches(header []byte) bool {
 		return true // the caller reports the error
 	}
 	return (r.keys == nil || m.CorrelationID == r.q.CorrelationID) && (r.selects == nil || r.selects(m))
-}
-
-// blockOf returns the block that covers an entry, or nil.
-func (r *consumedReader) blockOf(i wal.Index) *block {
-	if b := r.last; b == nil || i < b.first || i > b.last {
-		if k := r.blockAt(i); k < len(r.blocks) && r.blocks[k].first <= i {
-			r.last = r.blocks[k]
-		} else {
-			r.last = nil
-		}
-	}
-	return r.last
 }
 
 // arrivalsIn returns the arrivals of a block. It returns none, but not nil, if none can have the query's correlation id.

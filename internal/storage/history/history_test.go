@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
@@ -155,6 +157,26 @@ func TestOtherNodesFillGaps(t *testing.T) {
 	late.wantSteps(Search{IDs: []string{"ID:43"}}, "left consumer, gap")
 }
 
+func TestUncommittedEntryIsNoBody(t *testing.T) {
+	c := newCluster(t, 2)
+	first, deposed := c.nodes[0], c.nodes[1]
+	c.send(1)
+	c.consume(1)
+	deposed.down = true
+	job := c.do(func(b *store.Batch) { b.Schedule(store.Schedule{Due: 5, Header: headerOf(0), Body: bodyOf(2, 10)}) })[0].Job
+	i := first.LastIndex()
+	committed, err := first.Entry(i)
+	c.must(err)
+	c.must(deposed.Append(nil, []wal.Entry{{Index: i, Term: 1, Data: bytes.Replace(committed, bodyOf(2, 10), bodyOf(9, 10), 1)}}))
+	c.must(deposed.Sync())
+	deposed.catchUp()
+	c.do(func(b *store.Batch) {
+		b.Fire(store.Fire{Job: job, Due: 5, Targets: []store.Target{{Queue: c.queue}}, Header: headerOf(2)})
+	})
+	c.consume(1)
+	deposed.want(Query{From: c.now}, "2")
+}
+
 func TestDamageIsAGap(t *testing.T) {
 	for want, damage := range map[string]func(n *node) error{
 		"1-20 gap 41-60": func(n *node) error { return n.disk.Remove(n.files(".idx")[1]) },
@@ -178,6 +200,20 @@ func TestDamageIsAGap(t *testing.T) {
 		c.pass(40)
 		n.want(Query{From: from}, "61-100")
 	}
+}
+
+func TestAdjacentGapsAreOne(t *testing.T) {
+	c := newCluster(t, 2)
+	for range 4 {
+		c.pass(5)
+	}
+	for i, n := range c.nodes {
+		for _, path := range n.files(".idx")[:3+i] {
+			c.must(n.disk.Remove(path))
+		}
+	}
+	c.nodes[1].want(Query{From: start}, "gap 16-20")
+	c.nodes[1].wantSteps(Search{IDs: []string{"ID:1"}}, "gap")
 }
 
 // wait lets time pass, with a check for expired files in each hour.

@@ -91,6 +91,15 @@ type Gap struct {
 	Silent      []string // the members that did not answer, and may have it
 }
 
+// extend adds the next gap to g if it continues the same period, and reports whether it does. next may be nil.
+func (g *Gap) extend(next *Gap) bool {
+	if next == nil || next.First != g.Last+1 || next.Reason != g.Reason {
+		return false
+	}
+	g.Last, g.Until, g.Messages = next.Last, next.Until, g.Messages+next.Messages
+	return true
+}
+
 // String describes the gap in whole sentences.
 func (g *Gap) String() string {
 	moment := func(t time.Time) string { return t.UTC().Format(time.DateTime + " MST") }

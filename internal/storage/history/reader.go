@@ -18,7 +18,8 @@ var errNotKept = errors.New("the message arrived in a part of the log that the h
 type reader struct {
 	h      *History
 	blocks []*block
-	floor  int64 // see History.floor
+	last   *block // that blockOf has found, or nil
+	floor  int64  // see History.floor
 
 	entries map[wal.Index][]byte
 	cached  int
@@ -40,6 +41,18 @@ func (r *reader) close() {
 // blockAt returns the position of the first block that ends at or after an entry.
 func (r *reader) blockAt(i wal.Index) int {
 	return sort.Search(len(r.blocks), func(k int) bool { return r.blocks[k].last >= i })
+}
+
+// blockOf returns the block that covers an entry, or nil.
+func (r *reader) blockOf(i wal.Index) *block {
+	if b := r.last; b != nil && b.first <= i && i <= b.last {
+		return b
+	}
+	if k := r.blockAt(i); k < len(r.blocks) && r.blocks[k].first <= i {
+		r.last = r.blocks[k]
+		return r.last
+	}
+	return nil
 }
 
 // scan returns a scanner for a block.
@@ -138,6 +151,7 @@ func (r *reader) entry(i wal.Index) (data []byte, err error) {
 	return data, nil
 }
 
+// lentEntry reads only entries that the index covers. A segment that a snapshot has replaced can end with entries that were never committed.
 func (r *reader) lentEntry(i wal.Index) (data []byte, err error) {
 	var first wal.Index
 	r.h.mu.Lock()
@@ -145,7 +159,7 @@ func (r *reader) lentEntry(i wal.Index) (data []byte, err error) {
 		first = r.h.mu.segments[k-1].first
 	}
 	r.h.mu.Unlock()
-	if first == 0 {
+	if first == 0 || r.blockOf(i) == nil {
 		return nil, errNotKept
 	}
 	if r.segment == nil || r.first != first {

@@ -114,7 +114,10 @@ func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index)
 
 // addGap notes a gap, unless it has expired.
 func (s *searcher) addGap(g *Gap) {
-	if g.Until.UnixMilli() >= s.floor {
+	if g.Until.UnixMilli() < s.floor {
+		return
+	}
+	if n := len(s.Gaps); n == 0 || !s.Gaps[n-1].extend(g) {
 		s.Gaps = append(s.Gaps, *g)
 	}
 }
