@@ -32,7 +32,7 @@ func messageReplayCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "replay QUEUE --from TIME", Short: "Send the messages that were consumed from a queue again", Args: cobra.ExactArgs(1),
 		Long:    "Sends the messages that were consumed from a queue again, to that queue or another destination." + replayHelp,
-		Example: "  quorate message replay orders --from yesterday --until today --dry-run\n  quorate message replay orders --from 90m --selector \"region = 1\" --to orders.repair",
+		Example: "  quorate message replay orders --from 18:00 --until 06:00 --dry-run\n  quorate message replay orders --from 90m --selector \"region = 1\" --to orders.repair",
 	}
 	r := replayOf(c)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
