@@ -2,7 +2,10 @@
 
 const types = ["string", "boolean", "byte", "short", "int", "long", "float", "double", "char", "bytes"];
 
-/** Parses name=text or name:type=value into a member of the field "properties". The API checks the value. */
+/**
+ * Parses name=text or name:type=value into a member of the field "properties". The API checks the value.
+ * @param {string} line
+ */
 export function parseProperty(line) {
   const at = line.indexOf("=");
   const name = line.slice(0, at).trim();
@@ -13,8 +16,13 @@ export function parseProperty(line) {
   return [name.slice(0, colon), { [type]: type === "string" || type === "char" ? text : text.trim() }];
 }
 
-/** Describes a member of the field "properties". */
+/**
+ * Describes a member of the field "properties".
+ * @param {[string, any]} member
+ * @returns {{ name: string, type: string, text: string }}
+ */
 export function typed([name, value]) {
+  /** @type {(type: string, text: unknown) => { name: string, type: string, text: string }} */
   const is = (type, text) => ({ name, type, text: String(text) });
   if (value === null) return is("null", "");
   if (Array.isArray(value)) return is("list", JSON.stringify(value));
