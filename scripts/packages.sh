@@ -22,7 +22,7 @@ sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire inte
 sequential  internal/console/messagejson
 sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping internal/security/keystore
 virtual     internal/broker/... internal/storage/store internal/protocol/mqtt internal/protocol/amqp internal/storage/wal
-virtual     test/client
+virtual     test/client internal/storage/history
 e2e         test internal/cluster/election/zookeeper test/combinations/... test/...
 realtime    internal/node ...
 '

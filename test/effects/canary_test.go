@@ -215,7 +215,10 @@ func (n *canaryNode) readRoutes(t *testing.T, r *run, check func(source, text, w
 				return err
 			}
 			defer response.Body.Close()
-			body, err := io.ReadAll(response.Body)
+			var body []byte
+			if endless := strings.HasSuffix(path, "/tap") && response.StatusCode == http.StatusOK; !endless {
+				body, err = io.ReadAll(response.Body)
+			}
 			text = fmt.Sprintf("%s %v\n%s", response.Status, response.Header, body)
 			return err
 		})

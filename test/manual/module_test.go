@@ -18,8 +18,8 @@ const releasedGoExample = "f30083f73cc82c0aabdd0d1d02d2e885a57d9a2097387dd10aa49
 
 // clientModules are the only libraries that the client may bring into an application's go.sum. They serve key stores and
 // their tests.
-var clientModules = []string{"github.com/Microsoft/go-winio", "github.com/pavlo-v-chernykh/keystore-go/v4", "github.com/stretchr/testify",
-	"go.yaml.in/yaml/v3", "golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text", "software.sslmate.com/src/go-pkcs12"}
+var clientModules = []string{"github.com/Microsoft/go-winio", "github.com/go-asn1-ber/asn1-ber", "github.com/pavlo-v-chernykh/keystore-go/v4",
+	"github.com/stretchr/testify", "go.yaml.in/yaml/v3", "golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text", "software.sslmate.com/src/go-pkcs12"}
 
 // buildGoExample builds the Go example as an application would, in a module of its own outside the
 // checkout. It returns the path of the program.
