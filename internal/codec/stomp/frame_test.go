@@ -76,7 +76,7 @@ func TestRefused(t *testing.T) {
 	big := strings.Repeat("x", 11<<10)
 	many := strings.Repeat("a:b\n", 1001)
 	sum := ""
-	for i := range 20 {
+	for i := range Default().Head/(4<<10) + 1 {
 		sum += fmt.Sprintf("h%d:%s\n", i, strings.Repeat("y", 4<<10))
 	}
 	tests := []struct {
