@@ -291,7 +291,8 @@ func TestConsumerBatchExceedsDefaultPrefetch(t *testing.T) {
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	for _, mode := range []string{clientAcknowledge, transacted} {
 		output := must(t, "producer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--transactionBatchSize", "1002")
-		if !strings.Contains(output, "longest gap") || strings.Contains(output, "longest gap 0s") {
+		_, summary, _ := strings.Cut(output, "1002 messages confirmed") // progress lines may precede it
+		if !strings.Contains(summary, "longest gap") || strings.Contains(summary, "longest gap 0s") {
 			t.Errorf("a transaction does not count as a gap: %s", output)
 		}
 		output = must(t, "consumer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--ackMode", mode, "--batchSize", "1001", "--timeout", "20s", "--quiet")
