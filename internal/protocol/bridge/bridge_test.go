@@ -390,7 +390,7 @@ func TestHeaderTooLong(t *testing.T) {
 	near.send(here, "/queue/q", "1")
 	long := &message.Message{ID: "ID:long:1:1:1:1", Destination: queue("q"), Persistent: true}
 	for i := range 8 {
-		long = long.With(fmt.Sprint(i), make([]byte, store.MaxHeader/8-32))
+		long = long.With(fmt.Sprint(i), make([]byte, store.MaxHeader/8-48))
 	}
 	if _, err := near.Broker.Post(near.ctx(), long); err != nil {
 		t.Fatal(err)
