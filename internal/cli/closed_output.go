@@ -22,5 +22,9 @@ func endWithOutput() { signal.Reset(syscall.SIGPIPE) }
 // isClosedOutput reports whether a command has failed only because the reader of standard output has ended, as head does.
 func isClosedOutput(err error) bool {
 	write, ok := errors.AsType[*fs.PathError](err)
-	return ok && write.Path == os.Stdout.Name() && errors.Is(write, syscall.EPIPE) && err.Error() == write.Error()
+	if !ok {
+		return false
+	}
+	isOnlyError := err.Error() == write.Error()
+	return isOnlyError && write.Path == os.Stdout.Name() && errors.Is(write, syscall.EPIPE)
 }

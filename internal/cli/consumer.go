@@ -289,7 +289,9 @@ func (r *consumer) take(d *client.Delivery) error {
 	if r.bodies == nil {
 		return nil
 	}
-	if consumes := !r.browse && (r.durable != "" || !strings.HasPrefix(r.destination, "/topic/") || strings.Contains(r.destination, ",")); consumes && d.Kind == client.OmittedBody {
+	oneTopic := strings.HasPrefix(r.destination, "/topic/") && !strings.Contains(r.destination, ",")
+	consumes := !r.browse && (r.durable != "" || !oneTopic)
+	if consumes && d.Kind == client.OmittedBody {
 		return fmt.Errorf("cannot print the message %s, so it stays in its queue: it has no text or bytes body; see 'quorate message list --json', or omit --print", d.Header("message-id"))
 	}
 	return r.bodies.write(d.Body)

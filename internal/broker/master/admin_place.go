@@ -45,7 +45,8 @@ func (s *Selection) checkPlaces(op string, box *mailbox) error {
 // effect. A place without a suffix names no numbering, and is accepted.
 func (b *mailbox) checkPlace(op string, p Place, effect string) error {
 	at, err := p.parse(op)
-	if err != nil || p == "" || p == placeOf(at) || p == b.place(at) {
+	unnumbered := p == "" || p == placeOf(at)
+	if err != nil || unnumbered || p == b.place(at) {
 		return err
 	}
 	return broker.Errorf(broker.KindInvalidArgument, op, "%s, because the position %.100q is out of date: list the messages of %s again", effect, string(p), b.dest)

@@ -15,7 +15,10 @@ func (s *Scope) Consumed(ctx context.Context, q history.Query) (history.Page, er
 		page.Messages[i].Message = withoutRecordedTopics(page.Messages[i].Message)
 	}
 	whole, empty := q.After == (history.Cursor{}) && page.Done, len(page.Messages) == 0 && page.Gap == nil
-	if ms := s.b.current(); whole && empty && ms != nil && ms.sourceOf(&q) == nil {
+	if !whole || !empty {
+		return page, err
+	}
+	if ms := s.b.current(); ms != nil && ms.sourceOf(&q) == nil {
 		source := ReplayRequest{Queue: q.Queue, Client: q.Client, Subscription: q.Subscription}
 		return page, unknownSource(historyOp, source.Source())
 	}

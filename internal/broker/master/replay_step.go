@@ -109,7 +109,9 @@ func (s *Scope) sendReplayed(ctx context.Context, ms *master, r *Replay, page []
 	}
 	patience := time.AfterFunc(replayPatience, c.Cancel) // unlike the end of ctx, it lets sendAll await the submitted sends
 	_, sent, err := c.sendAll(ctx, sends)
-	interrupted := !patience.Stop() && broker.EndsConnection(err) && ctx.Err() == nil && ms.ctx.Err() == nil
+	timedOut := !patience.Stop()
+	running := ctx.Err() == nil && ms.ctx.Err() == nil
+	interrupted := timedOut && running && broker.EndsConnection(err)
 	if r.Sent += sent; err == nil {
 		r.Number, r.Unrouted = r.Number+uint64(len(page)), r.Unrouted+len(sends)-sent
 		return true, nil

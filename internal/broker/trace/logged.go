@@ -72,7 +72,8 @@ func Merge[E any](remembered, logged []E, momentOf func(*E) Moment) (all []E) {
 			if l.At.After(m.At) {
 				break
 			}
-			if l.At.Before(m.At) || l.Kind == Enqueued && l.Place == m.Place && m.Kind != Published {
+			isItsArrival := l.Kind == Enqueued && l.Place == m.Place && m.Kind != Published
+			if l.At.Before(m.At) || isItsArrival {
 				earlier = k + 1
 			}
 		}
