@@ -75,7 +75,7 @@ func replayOf(c *cobra.Command) *replay {
 	f.StringVar(&r.request.To, "to", "", "send the messages to this queue, or to topic://NAME")
 	f.BoolVar(&r.dryRun, "dry-run", false, "check the request and count its messages, but send nothing")
 	f.BoolVar(&r.request.SkipGaps, "skip-gaps", false, "send the other messages if the history has a gap; the exit status is still 1")
-	f.BoolVar(&r.resume, "resume", false, "continue the unfinished replay with the same filters and target, whatever its period")
+	f.BoolVar(&r.resume, "resume", false, "continue the unfinished replay with the same filters and target, even if it has another period")
 	f.BoolVar(&r.restart, "restart", false, "abandon the unfinished replay with the same filters and target, and begin a new one")
 	c.MarkFlagsMutuallyExclusive("resume", "restart")
 	return r

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// Every node has the same events for a log entry, so a node can ask the others for whatever it lacks.
+// Every node has the same events for a log entry, so a node can ask the others for the entries that it lacks.
 
 // A Peer is another member.
 type Peer struct {

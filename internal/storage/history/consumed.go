@@ -80,7 +80,7 @@ func (h *History) readLocal(ctx context.Context, q *Query) (part, error) {
 
 func (r *consumedReader) compile() (err error) {
 	q := r.q
-	if r.from = r.floor; !q.From.IsZero() {
+	if r.from = r.expiredBefore; !q.From.IsZero() {
 		r.from = q.From.UnixMilli()
 	}
 	if !q.Until.IsZero() {
@@ -156,7 +156,7 @@ func (r *consumedReader) load(left *record) (m *encoded, missing string) {
 	switch {
 	case left.hidden:
 		return nil, "the policy disableMessageHistory has excluded them"
-	case left.at < r.floor:
+	case left.at < r.expiredBefore:
 		return nil, "they are older than usage.history"
 	}
 	a, excluded := r.arrivalOf(left)

@@ -31,7 +31,7 @@ func (h *History) expire(ctx context.Context) {
 			return
 		case f.done == 0 && !h.hasPending(f):
 			h.warn(h.markDone(f))
-		case f.done != 0 && f.done < h.floor():
+		case f.done != 0 && f.done < h.expiredBefore():
 			h.removing.Lock()
 			h.remove(f)
 			h.removing.Unlock()

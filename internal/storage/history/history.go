@@ -67,7 +67,7 @@ type History struct {
 }
 
 // Open opens the history in dir, and makes it the recorder of s, which must not have applied an entry yet. It discards
-// what lies beyond the state of s, because the log is applied again from there.
+// the records beyond the state of s, because the log is applied again from there.
 func Open(dir string, s *store.Store, o Options) *History {
 	h := &History{o: o, dir: dir, store: s, wake: make(chan struct{}, 1)}
 	applied, _, _ := s.Applied()
@@ -176,8 +176,8 @@ func (h *History) now() int64 { return h.o.Now().UnixMilli() }
 // step is the precision with which the history expires.
 func (h *History) step() time.Duration { return max(h.o.Retention/24, time.Second) }
 
-// floor returns the time before which the history has expired. The extra step lets a reader ask for the whole retention.
-func (h *History) floor() int64 { return h.now() - (h.o.Retention + h.step()).Milliseconds() }
+// expiredBefore returns the time before which the history has expired. The extra step lets a reader ask for the whole retention.
+func (h *History) expiredBefore() int64 { return h.now() - (h.o.Retention + h.step()).Milliseconds() }
 
 // warn logs a failure, at most once in a minute. err may be nil.
 func (h *History) warn(err error) {

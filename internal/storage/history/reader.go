@@ -16,10 +16,10 @@ var errNotKept = errors.New("the message arrived in a part of the log that the h
 
 // A reader reads the blocks that a history had at one moment, and the bytes that their spans locate.
 type reader struct {
-	h      *History
-	blocks []*block
-	last   *block // that blockOf has found, or nil
-	floor  int64  // see History.floor
+	h             *History
+	blocks        []*block
+	last          *block // that blockOf has found, or nil
+	expiredBefore int64  // see History.expiredBefore
 
 	entries map[wal.Index][]byte
 	cached  int
@@ -28,7 +28,7 @@ type reader struct {
 }
 
 func (h *History) newReader() *reader {
-	return &reader{h: h, blocks: h.blocks(), floor: h.floor(), entries: map[wal.Index][]byte{}}
+	return &reader{h: h, blocks: h.blocks(), expiredBefore: h.expiredBefore(), entries: map[wal.Index][]byte{}}
 }
 
 func (r *reader) close() {

@@ -114,7 +114,7 @@ func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index)
 
 // addGap notes a gap, unless it has expired.
 func (s *searcher) addGap(g *Gap) {
-	if g.Until.UnixMilli() < s.floor {
+	if g.Until.UnixMilli() < s.expiredBefore {
 		return
 	}
 	if n := len(s.Gaps); n == 0 || !s.Gaps[n-1].extend(g) {
@@ -236,7 +236,7 @@ func (s *searcher) dropExpired() {
 	for i := range s.Steps {
 		e := &s.Steps[i]
 		f := s.pending[e.Place.Home][e.Seq]
-		if e.At.UnixMilli() >= s.floor || f != nil && !f.purged {
+		if e.At.UnixMilli() >= s.expiredBefore || f != nil && !f.purged {
 			current[e.MessageID] = true
 		}
 	}

@@ -132,7 +132,7 @@ func (n *batchNotes) proposed() {
 	}
 }
 
-// A Remark is a Note as the log has it. The zero value stands for operations without a note.
+// A Remark is a Note as the log has it. Operations without a note have the zero value.
 type Remark struct {
 	At     int64
 	Actor  uint64 // see Actor.Number
