@@ -1,20 +1,24 @@
 import { ask as call, operate } from "./api.js";
+import { el } from "./dom.js";
 import { count } from "./format.js";
-import { ask } from "./dialog.js";
+import { ask, report } from "./dialog.js";
+import { sentence } from "./problem.js";
 
-/** Does something for a person: shows what comes of it, and has the view looked at again. */
-export async function act(root, work, done) {
-  const line = document.getElementById("notice");
-  try {
-    const said = await work((text) => {
-      line.hidden = false;
-      line.textContent = text;
-    });
-    root.dispatchEvent(new Event("now"));
-    if (done || said) await ask(done ?? said);
-  } catch (e) {
-    await ask("The operation failed", { text: e.message });
-  }
+/** @typedef {import("./dialog.js").Report | string | null | void} Result a string is a title; nothing means that the user has canceled */
+
+/**
+ * Runs an action of the user, refreshes the view, and reports the result or the error in a dialog. An action with a form
+ * is `act(root, () => ask(title, { fields, action, submit }))`, where submit returns the result.
+ * @param {HTMLElement} root of the view
+ * @param {(say: import("./dialog.js").Say) => Promise<Result>} work
+ */
+export async function act(root, work) {
+  const progress = el("output", { class: "progress" });
+  const say = (/** @type {string} */ text) => document.body.appendChild(progress).replaceChildren(text);
+  const result = await work(say).catch((e) => ({ title: "The operation failed", text: sentence(e.message) }));
+  progress.remove();
+  root.dispatchEvent(new Event("now", { bubbles: true }));
+  if (result) await report(typeof result === "string" ? { title: result } : result);
 }
 
 /**

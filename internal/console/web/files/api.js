@@ -12,6 +12,9 @@ export class Refused extends Error {
 /** Keeps a whole number as it was written if JavaScript cannot hold it: many a property is a long identifier. */
 const exact = (_, value, context) => (Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value);
 
+/** Escapes a part of a path. A browser would resolve the names . and .., so the API accepts them after queue:// or topic://. */
+const segment = (part, i, path) => encodeURIComponent(/^\.\.?$/.test(part) ? `${path[i - 1].slice(0, -1)}://${part}` : part);
+
 let halted = false;
 
 /** Makes all later requests wait forever. After a logout, a request would open the browser's login prompt. */
@@ -41,7 +44,7 @@ export async function ask(method, path, { query = {}, body, repeatable } = {}) {
   const lost = () => {
     throw new Error("The connection was lost." + (changes ? " The outcome is unknown, so check the result before you repeat the change." : ""));
   };
-  const r = await fetch(`${location.origin}/api/v1/${path.map(encodeURIComponent).join("/")}?${parameters}`, init).catch(lost);
+  const r = await fetch(`${location.origin}/api/v1/${path.map(segment).join("/")}?${parameters}`, init).catch(lost);
   if (r.status === 502 || r.status === 504) lost(); // from a load balancer
   if (!r.ok && r.headers.get("Content-Type")?.startsWith("text/plain")) throw new Refused((await r.text().catch(lost)).trim() || `${r.status} ${r.statusText}`, r.status);
   const answer = r.status === 204 ? null : await r.text().then((text) => JSON.parse(text, exact)).catch(() => undefined);

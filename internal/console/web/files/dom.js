@@ -67,3 +67,14 @@ export function to(path, query = {}) {
   const text = new URLSearchParams(Object.entries(query).filter(([, v]) => v !== "" && v != null && v !== 0)).toString();
   return "#" + path.map((p) => "/" + encodeURIComponent(p)).join("") + (text && "?" + text);
 }
+
+/**
+ * The inverse of to. A % that begins no escape, as in a typed address, stands for itself.
+ * @param {string} hash
+ * @returns {{parts: string[], query: Record<string, string>}}
+ */
+export function parseAddress(hash) {
+  const [path, ...parameters] = hash.replace(/^#\/?/, "").split("?");
+  const decode = (/** @type {string} */ part) => new URLSearchParams("=" + part.replace(/[+&]/g, encodeURIComponent)).get("") ?? "";
+  return { parts: path.split("/").filter(Boolean).map(decode), query: Object.fromEntries(new URLSearchParams(parameters.join("?"))) };
+}

@@ -1,4 +1,4 @@
-import { el, setRole } from "./dom.js";
+import { el, parseAddress, setRole } from "./dom.js";
 import { get, halt, Refused } from "./api.js";
 import cluster from "./views/cluster.js";
 import destinations from "./views/destinations.js";
@@ -47,12 +47,11 @@ let turn = 0; // of the view that is shown
 /** Shows the view that the address names, and keeps it up to date. */
 async function show() {
   const mine = ++turn;
-  const [path, parameters] = location.hash.replace(/^#\/?/, "").split("?");
-  const parts = (path || "cluster").split("/").map(decodeURIComponent);
+  const { parts, query } = parseAddress(location.hash);
   const [title, make] = views[parts[0]] ?? views.cluster;
   for (const a of document.querySelectorAll("#nav a")) a.toggleAttribute("aria-current", a.textContent === title);
   document.title = `${parts[1] ?? title} – Quorate`;
-  const view = make(parts, Object.fromEntries(new URLSearchParams(parameters)));
+  const view = make(parts, query);
   main.replaceChildren(view.root);
   let again = false, wake = () => {}; // "now" may come while the view looks
   view.root.addEventListener("now", () => ((again = true), wake()));
@@ -100,6 +99,7 @@ async function start() {
       field.focus();
     }
   });
+  document.querySelector(".skip").addEventListener("click", (e) => (e.preventDefault(), main.focus())); // its address names no view
   addEventListener("hashchange", show);
   document.getElementById("logout").addEventListener("click", () => {
     halt();
