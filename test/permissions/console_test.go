@@ -142,8 +142,8 @@ func TestRoleAppliesWithinPermissions(t *testing.T) {
 		{"POST", "/queues/public.a/copy", `{"all":true,"to":"queue://public.b,shop.stock"}`, 403},
 		{"POST", "/queues/public.a/move", `{"all":true,"to":"queue://public.new"}`, 403}, // it would create shop.created
 		{"POST", "/queues/public.a/move", `{"all":true,"to":"queue://public.b"}`, 200},
-		{"POST", "/queues/public.b/purge", "", 204},
-		{"DELETE", "/queues/public.a", "", 204},
+		{"POST", "/queues/public.b/purge", "", 200},
+		{"DELETE", "/queues/public.a", "", 200},
 		{"GET", "/overview", "", 200},
 		{"POST", "/copies", "", 403},
 		{"GET", "/log?from=1", "", 403},

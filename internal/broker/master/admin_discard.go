@@ -42,6 +42,7 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 				box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
 			}
 		})
+		ReviewOf(ctx).took(ms, out.Messages, out.Bin)
 		return queueOpError("purge", box, out, err)
 	})
 }
@@ -101,6 +102,7 @@ func (rb *recycleBin) discardQueue(ctx context.Context, op string, x exit) error
 	}
 	return rb.discardAll(ctx, op, x, func(x *exit) error {
 		out, err := rb.master.registry.deleteQueue(ctx, op, x)
+		ReviewOf(ctx).took(rb.master, out.Messages, out.Bin)
 		return queueOpError(op, box, out, err)
 	})
 }
@@ -290,7 +292,12 @@ func (rb *recycleBin) discardAll(ctx context.Context, op string, x exit, propose
 		if x.toBin = toBin; toBin {
 			return rb.binVolatile(ctx, op, &x, propose)
 		}
-		return propose(&x)
+		volatile := max(box.stats.volatile.Load(), 0)
+		if err := propose(&x); err != nil {
+			return err
+		}
+		review.took(ms, uint64(volatile), 0)
+		return nil
 	})
 }
 

@@ -40,6 +40,7 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 		}
 		if err == nil {
 			c, err = z.run(ctx, op, s)
+			ReviewOf(ctx).took(ms, uint64(c.Done), z.bin)
 		}
 		return err
 	})

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A Review accompanies an operator's request that takes messages away: a purge, removal, move,
@@ -23,6 +25,12 @@ type Review struct {
 	Expected  Change
 	Permanent bool   // the messages are destroyed
 	Cause     string // why the first message of Change.Left was skipped
+
+	// The following fields have the effect of a purge, removal or deletion, even of one that has failed.
+	Taken int      // messages
+	Bin   []uint64 // the entries that have them, in order of their creation
+
+	PreviousDue time.Time // of the job that Reschedule has changed
 
 	client  bool // a client made the request, so it cannot be forced
 	owner   bool // see localConn.reviewed
@@ -77,6 +85,14 @@ func (v *Review) proceed(messages int64, permanent bool) error {
 		return ErrDryRun
 	}
 	return nil
+}
+
+// took records that the request has taken messages away. bin is their entry, or 0 if they are destroyed.
+func (v *Review) took(ms *master, messages uint64, bin store.QueueID) {
+	v.Taken += int(messages)
+	if id := ms.queueNumber(bin); messages > 0 && bin != 0 && !slices.Contains(v.Bin, id) {
+		v.Bin = append(v.Bin, id)
+	}
 }
 
 // destroys adds the messages that the bin cannot keep to the result of proceed, which has counted the

@@ -172,8 +172,11 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	}
 	var batch store.Batch
 	batch.DeleteQueue(q.ID)
-	_, err = ms.proposeAndWait(ctx, op, &batch, nil)
-	return err
+	if _, err := ms.proposeAndWait(ctx, op, &batch, nil); err != nil {
+		return err
+	}
+	ReviewOf(ctx).took(ms, now.Depth, 0)
+	return nil
 }
 
 func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo, error) {

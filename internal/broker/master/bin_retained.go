@@ -76,6 +76,7 @@ func (rb *recycleBin) discardRetained(ctx context.Context, op string, m *message
 	empty := &message.Message{Destination: m.Destination, Persistent: true}
 	var b store.Batch
 	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.baseLane())}}, Header: empty.AppendHeader(nil)})
+	var bin store.QueueID
 	if toBin {
 		name := retainedBinPrefix + m.Destination.Name
 		var create store.Batch
@@ -86,8 +87,13 @@ func (rb *recycleBin) discardRetained(ctx context.Context, op string, m *message
 		}
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: m.AppendHeader(nil), Body: m.Body})
 		b.Bin(out.Queue, store.HowDeleted, userOf(ctx), ms.cfg.Now().UnixMilli())
+		bin = out.Queue // a deleted queue keeps its id in the bin
 	}
-	return rb.proposeRetained(ctx, op, &b, box, empty, 0)
+	if err := rb.proposeRetained(ctx, op, &b, box, empty, 0); err != nil {
+		return err
+	}
+	ReviewOf(ctx).took(ms, 1, bin)
+	return nil
 }
 
 // proposeRetained logs a batch whose first operation adds m to box, the mailbox of the retained messages.

@@ -57,6 +57,7 @@ func (rb *recycleBin) moveVolatile(ctx context.Context, op string, x *exit, urge
 	defer rb.removals.release(x.bin)
 	z := &bulkOp{box: x.box, reason: x.reason, memory: true, urgent: urgent, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
 	c, err := z.run(ctx, op, Selection{})
+	ReviewOf(ctx).took(rb.master, uint64(c.Done), x.bin)
 	if err != nil {
 		return err
 	}

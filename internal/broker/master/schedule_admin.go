@@ -104,7 +104,11 @@ func (s *scheduler) removeJob(ctx context.Context, op, id string, n store.JobID,
 		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
 			return err
 		}
-		if err := s.jobChange(ctx, op, id, &batch, func() { s.index.removeStored(&j) }); broker.KindOf(err) != broker.KindNotFound {
+		err = s.jobChange(ctx, op, id, &batch, func() { s.index.removeStored(&j) })
+		if err == nil {
+			ReviewOf(ctx).took(ms, 1, bin)
+		}
+		if broker.KindOf(err) != broker.KindNotFound {
 			return err
 		}
 	}
@@ -204,6 +208,7 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 			return &broker.Error{Kind: broker.KindInternal, Op: op, Detail: id, Err: err}
 		}
 		plan.MoveFrom(j.Due, at)
+		ReviewOf(ctx).PreviousDue = time.UnixMilli(j.Due)
 		var batch store.Batch
 		ms.note(&batch, operatorLabel(userOf(ctx)), store.Note{Reason: uint8(ledger.Moved)})
 		batch.Fire(store.Fire{Job: n, Due: j.Due, Next: at, Spec: plan.Append(nil)})

@@ -371,6 +371,7 @@ func (ds *durables) drop(ctx context.Context, op string, x exit) error {
 		}
 		blocked = false
 		out, err := ds.master.proposeDeletion(ctx, op, x, func(out store.Outcome, err error) { ds.deleted(x, &out, err) })
+		ReviewOf(ctx).took(ds.master, out.Messages, out.Bin)
 		if out.Code == store.NotEmpty {
 			return errNotEmpty
 		}

@@ -72,7 +72,7 @@ func TestDestinations(t *testing.T) {
 	if code := u.call("GET", "/queues/"+url.PathEscape("orders/3"), "", &d); code != 200 || d.Messages != 1 || d.Oldest == nil {
 		t.Errorf("%d %+v", code, d)
 	}
-	u.want(204, "DELETE", "/queues/"+url.PathEscape("orders/3"), "")
+	u.want(200, "DELETE", "/queues/"+url.PathEscape("orders/3"), "")
 	u.want(404, "GET", "/queues/"+url.PathEscape("orders/3"), "")
 	u.want(404, "DELETE", "/queues/nothing", "")
 	u.want(400, "GET", "/queues?sort=colour", "")
@@ -162,8 +162,8 @@ func TestOddNames(t *testing.T) {
 		for _, look := range []string{"", "/why", "/messages", "/consumers"} {
 			u.want(200, "GET", path+look, "")
 		}
-		u.want(204, "POST", path+"/purge", "")
-		u.want(204, "DELETE", path, "")
+		u.want(200, "POST", path+"/purge", "")
+		u.want(200, "DELETE", path, "")
 	}
 	if u.call("GET", "/queues", "", &l); l.Total != 0 {
 		t.Errorf("%+v are left", l.Items)
@@ -307,7 +307,7 @@ func TestDisplayedNameSelectsNoOtherQueue(t *testing.T) {
 	u.Send(t, "caf\xe9", "b")
 	u.want(404, "POST", "/queues/caf%EF%BF%BD/purge", "")
 	u.Send(t, "caf\uFFFD", "c")
-	u.want(204, "DELETE", "/queues/caf%EF%BF%BD", "")
+	u.want(200, "DELETE", "/queues/caf%EF%BF%BD", "")
 	u.want(200, "GET", "/queues/caf%E8", "")
 }
 

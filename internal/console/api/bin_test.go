@@ -19,8 +19,8 @@ func TestBin(t *testing.T) {
 	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}}), t}
 	u.Send(t, "orders", "1")
 	u.Send(t, "bills", "2")
-	u.want(204, "POST", "/queues/orders/purge", "")
-	u.want(204, "DELETE", "/queues/bills", "")
+	u.want(200, "POST", "/queues/orders/purge", "")
+	u.want(200, "DELETE", "/queues/bills", "")
 	var l api.List[api.Discard]
 	u.call("GET", "/bin", "", &l)
 	slices.SortFunc(l.Items, func(a, b api.Discard) int { return strings.Compare(a.How, b.How) }) // both entries may have the same timestamp
@@ -40,7 +40,7 @@ func TestBin(t *testing.T) {
 	}
 	u.want(404, "POST", "/bin/"+orders+"/restore", "")
 	u.want(404, "POST", "/bin/x/restore", "")
-	u.want(204, "DELETE", "/bin/"+bills, "")
+	u.want(200, "DELETE", "/bin/"+bills, "")
 	u.want(404, "POST", "/bin/"+bills+"/restore", "")
 	done := map[string]int{}
 	for _, c := range u.Changes() {
@@ -61,7 +61,7 @@ func TestOnlyAnAdminRestoresADeletedSubscription(t *testing.T) {
 	if _, err := u.Broker.Post(t.Context(), &message.Message{Destination: message.Destination{Kind: message.Topic, Name: "news"}}); err != nil {
 		t.Fatal(err)
 	}
-	u.want(204, "DELETE", "/subscriptions?client=c&name=s", "")
+	u.want(200, "DELETE", "/subscriptions?client=c&name=s", "")
 	var l api.List[api.Discard]
 	if u.call("GET", "/bin", "", &l); l.Total != 1 {
 		t.Fatalf("%+v", l)

@@ -57,7 +57,7 @@ func TestHistory(t *testing.T) {
 	sample()
 	u.Failover()
 	sample()
-	u.want(204, "POST", "/queues/orders/purge", "{}")
+	u.want(200, "POST", "/queues/orders/purge", "{}")
 	sample()
 	for _, path := range []string{"/queues/orders/history", "/cluster/history?range=10m"} {
 		got := u.measured(path)

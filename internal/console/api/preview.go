@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
@@ -30,6 +31,33 @@ var reviewed = map[string]bool{
 	"DELETE /bin/{id}":                   false,
 	"POST /transactions/{name}/commit":   false,
 	"POST /transactions/{name}/rollback": false,
+}
+
+// removing lists the reviewed routes that take messages away. Each of them returns a Removal.
+var removing = []string{
+	"POST /queues/{name}/purge", "POST /queues/{name}/remove", "DELETE /queues/{name}", "DELETE /topics/{name}",
+	"DELETE /subscriptions", "DELETE /scheduled/{id}", "DELETE /bin/{id}",
+}
+
+// A Removal is the result of a request that takes messages away.
+type Removal struct {
+	Change
+	Bin       []string `json:"bin"`       // the entries of the bin that have the messages
+	Permanent bool     `json:"permanent"` // messages were destroyed
+}
+
+// removalOf adds the effect in review to the result of a route. A request that has failed without an effect has no result.
+func removalOf(review *master.Review, result any, err error) (any, error) {
+	change, counted := result.(Change)
+	if err != nil && !counted && review.Taken == 0 {
+		return nil, err
+	}
+	change.Done = review.Taken
+	r := Removal{change, []string{}, review.Taken > 0 && (review.Permanent || len(review.Bin) == 0)}
+	for _, id := range review.Bin {
+		r.Bin = append(r.Bin, strconv.FormatUint(id, 10))
+	}
+	return r, err
 }
 
 var forceParameter = parameter{"force", "boolean", "If `true`, also changes an internal queue, and destroys messages that the bin or a transfer cannot keep."}
@@ -69,6 +97,13 @@ func withPreviews(all []route) []route {
 			return r.do(c)
 		}
 		all[i].do = func(c *call) (any, error) { return run(c, new(master.Review)) }
+		if slices.Contains(removing, r.method+" "+r.path) {
+			all[i].out, all[i].do = Removal{}, func(c *call) (any, error) {
+				var review master.Review
+				result, err := run(c, &review)
+				return removalOf(&review, result, err)
+			}
+		}
 		previews = append(previews, route{r.method, previewPrefix + r.path, "preview: " + r.summary, r.role, all[i].query, r.in, Preview{}, func(c *call) (any, error) {
 			review := master.Review{DryRun: true}
 			if _, err := run(c, &review); !errors.Is(err, master.ErrDryRun) {

@@ -18,7 +18,7 @@ func TestPreviewsChangeNothing(t *testing.T) {
 		u.want(200, "POST", "/"+to+"/messages", `{}`)
 	}
 	u.want(200, "POST", "/queues/q/messages", `{"properties":{"AMQ_SCHEDULED_DELAY":36000000}}`)
-	u.want(204, "DELETE", "/queues/old", "")
+	u.want(200, "DELETE", "/queues/old", "")
 	var bin api.List[api.Discard]
 	u.call("GET", "/bin", "", &bin)
 	entry := "/bin/" + bin.Items[0].ID
@@ -46,7 +46,7 @@ func TestRefusedAndIncompleteRequestsFail(t *testing.T) {
 	}
 	u.want(507, "POST", "/preview/queues/q/purge", "")
 	u.want(507, "POST", "/queues/q/purge", "")
-	u.want(204, "POST", "/queues/q/purge?force=true", "")
+	u.want(200, "POST", "/queues/q/purge?force=true", "")
 }
 
 // TestUnknownInputDestroysNothing sends requests whose filter the route does not have.
@@ -72,7 +72,7 @@ func TestUnknownInputDestroysNothing(t *testing.T) {
 		}
 	}
 	for _, empty := range []string{"", "{ }\n", "null"} {
-		u.want(204, "POST", "/queues/orders/purge?on=master&force=true", empty)
+		u.want(200, "POST", "/queues/orders/purge?on=master&force=true", empty)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.want(200, "POST", "/queues/a/move", `{"all":true,"to":"queue://b"}`)
-	u.want(204, "POST", "/queues/b/purge", "")
+	u.want(200, "POST", "/queues/b/purge", "")
 	got := u.wantTrace(id, "enqueued queue://a", "left queue://a moved", "enqueued queue://b", "left queue://b purged", "copy queue://b bin")
 	if e := got.Events[3]; e.Client == nil || e.Client.User != "ann" || e.Description != ledger.Purged.Description() {
 		t.Errorf("the purge is %+v", e)

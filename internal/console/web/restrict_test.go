@@ -229,7 +229,7 @@ func TestRemovedWebApplication(t *testing.T) {
 	const context = `<bean class="org.eclipse.jetty.webapp.WebAppContext"><property name="contextPath" value=%q/></bean>`
 	restrictedBy(t, fmt.Sprintf(context, "/admin"), "").expect(
 		by("root", "GET /api/jolokia", 403), by("root", "GET /metrics", 403), by("root", "POST /api/message/a", 403), by("root", "GET /api/v1/me", 200),
-		by("root", "DELETE /api/v1/queues/orders/groups", 403), by("root", "POST /api/v1/queues/orders/purge", 204))
+		by("root", "DELETE /api/v1/queues/orders/groups", 403), by("root", "POST /api/v1/queues/orders/purge", 200))
 	restrictedBy(t, fmt.Sprintf(context, "/api"), "").expect(by("root", "GET /admin/", 403), by("root", "GET /api/v1/me", 403), by("root", "GET /api/jolokia", 200))
 }
 
@@ -257,7 +257,7 @@ func TestJolokiaPolicy(t *testing.T) {
 	restrictedBy(t, "", `<commands><command>read</command></commands><allow><mbean><name>org.apache.activemq:*</name><operation>pau*</operation></mbean></allow>`).expect(
 		by("root", exec("purge"), 403), by("root", exec("pause"), 200), by("root", read(queueMBean, `"Name"`), 200), by("root", "GET /api/jolokia/list", 403),
 		by("root", "GET /metrics", 200), by("root", "DELETE /api/v1/queues/orders/groups", 403), by("root", "DELETE /api/v1/connections/x", 403),
-		by("root", "POST /api/v1/queues/orders/purge", 204)) // as in ActiveMQ's web console
+		by("root", "POST /api/v1/queues/orders/purge", 200)) // as in ActiveMQ's web console
 
 	s := restrictedBy(t, "", `<deny><mbean><name>org.apache.activemq:destinationName=ord*,*</name><attribute>QueueSize</attribute><operation>purge</operation></mbean></deny>`)
 	s.expect(by("root", exec("purge"), 403), by("root", exec("purge( )"), 403), by("root", exec("pause"), 200), by("root", read(queueMBean, `"QueueSize"`), 403),
