@@ -30,7 +30,7 @@ func activeMQTaskCommands() []*cobra.Command {
 			Long: task.Summary + `.
 
 The options are those of ActiveMQ: -Q<type>=<name>, -xQ<type>=<name>, --objname, --xobjname,
---view, --msgsel, -V<header|custom|body>, --invoke and --reset. Use --config or --data to
+--view, --msgsel, -V<header|custom|body>, --invoke and --reset. Use --config, --data or --url to
 select the node. The task purge also takes --dry-run and --force, like 'quorate queue purge'.`,
 			RunE: func(c *cobra.Command, args []string) error { return runTask(c, task, args) },
 		})
@@ -50,13 +50,17 @@ func runTask(c *cobra.Command, task amqtask.Task, args []string) error {
 		return usageError{err}
 	}
 	s := &sockets{file: opts.ConfigFile, data: opts.DataDirs}
+	s.remote = &remote{flag: func(name string) string { return opts.Remote[name] }, command: c, brokerLogin: true}
+	if byURL, _ := s.remote.selected(s.namesLocal()); byURL && (opts.PID != 0 || len(opts.Addresses) > 0) { // clients reports the error
+		return usagef("--pid, --jmxurl and --amqurl name a node of this machine, but --url or %s selects another: omit one of them", config.URLVariable)
+	}
 	if opts.PID != 0 {
 		if err := s.requireProcess(c.Context(), opts.PID); err != nil {
 			return err
 		}
 	}
 	for _, addresses := range opts.Addresses {
-		err := s.requireAddress(c.Context(), addresses, opts.PID != 0 || s.file != "" || len(s.data) > 0)
+		err := s.requireAddress(c.Context(), addresses, opts.PID != 0 || s.namesLocal())
 		if err != nil && task.Changes(opts) {
 			return err
 		} else if _, ok := errors.AsType[usageError](err); ok {

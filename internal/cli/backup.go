@@ -48,7 +48,7 @@ An interrupted backup is never used for a restore. The next run reuses the files
 already copied.
 
 If several nodes are given, the command prefers a slave. On the node's own machine it
-needs no login.
+needs no login. With --url, it needs the role admin.
 
   quorate backup /backup/orders --config conf/activemq.xml           full backup, for example every night
   quorate backup /backup/orders --config conf/activemq.xml --log     archive the log, for example every minute
@@ -214,6 +214,9 @@ func (o *backupRun) archiveLog(ctx context.Context, out io.Writer, r *backup.Rep
 // that the previous backup used.
 func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (backup.Source, func() error, error) {
 	if o.store != "" {
+		if _, err := o.remote.selected(true); err != nil {
+			return nil, nil, err
+		}
 		o.storeDir = o.store
 		if _, diverged, _ := replica.Diverged(vfs.Default, o.store); diverged { // OpenStopped reports an inaccessible directory
 			return nil, nil, fmt.Errorf("the store %s has diverged and lacks data of the cluster: back up another node, and run 'quorate store salvage' on this store", o.store)
@@ -254,7 +257,9 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 	if !answers[i].Ready {
 		fmt.Fprintf(note, "quorate: %s is not ready (%s): the backup may lack data that other nodes have\n", answers[i].Node, printable(answers[i].Reason))
 	}
-	o.storeDir = answers[i].Store.Directory
+	if !responders[i].IsRemote() {
+		o.storeDir = answers[i].Store.Directory
+	}
 	return &backup.Remote{Client: responders[i].HTTP(), URL: "http://node"}, func() error { return nil }, nil
 }
 

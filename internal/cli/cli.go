@@ -130,7 +130,7 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 	}
 	root.SetVersionTemplate("quorate {{.Version}}\n")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return usageError{fmt.Errorf("%w; see %s --help", err, c.CommandPath())}
+		return usageError{fmt.Errorf("%w%s; see %s --help", err, explainUnknownURL(c, err), c.CommandPath())}
 	})
 	root.AddGroup(
 		&cobra.Group{ID: "node", Title: "Node commands:"},

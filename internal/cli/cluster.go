@@ -3,12 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 )
@@ -28,89 +24,11 @@ func clusterCommand() *cobra.Command {
 	return c
 }
 
-// sockets holds the flags --config and --data, which select the management sockets of local nodes.
-type sockets struct {
-	file string
-	data []string
-}
-
-func socketsOf(c *cobra.Command) *sockets {
-	s := &sockets{}
-	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml of the node")
-	c.Flags().StringArrayVar(&s.data, "data", nil, "data directory of the node; repeat the flag for several nodes on this machine")
-	return s
-}
-
-// clients returns a management client for each selected node.
-func (s *sockets) clients() ([]*console.Client, error) {
-	if len(s.data) == 0 {
-		cfg, err := s.configuration()
-		if err != nil {
-			return nil, err
-		}
-		return []*console.Client{console.NewClient(cfg.AdminSocket)}, nil
-	}
-	var all []*console.Client
-	for _, dir := range s.data {
-		abs, err := filepath.Abs(dir)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, console.NewClient(filepath.Join(abs, "quorate.sock")))
-	}
-	return all, nil
-}
-
-// configuration returns the paths of the selected node, as its configuration defines them.
-func (s *sockets) configuration() (*config.Config, error) {
-	src, err := s.sources()
-	if err != nil {
-		return nil, err
-	}
-	return config.Locate(src)
-}
-
-// sources returns the configuration sources of the selected node. It fails if several nodes are
-// selected.
-func (s *sockets) sources() (config.Sources, error) {
-	src := config.Sources{File: s.file, Environ: os.Environ()}
-	if len(s.data) > 1 {
-		return src, usageError{errors.New("this command accepts only one --data")}
-	}
-	for _, dir := range s.data {
-		src.Environ = append(slices.DeleteFunc(src.Environ, func(v string) bool { return strings.HasPrefix(v, "QUORATE_DATA=") }), "QUORATE_DATA="+dir)
-	}
-	if src.File == "" {
-		src.File = os.Getenv(config.FileVariable)
-	}
-	if _, err := applyInstallation(&src); !locatesNode(err) {
-		return src, err
-	}
-	return src, nil
-}
-
-// queryStatus returns the status and the client of each node that responds, and the errors of the
-// other nodes.
-func queryStatus(ctx context.Context, clients []*console.Client) (answers []console.Status, responders []*console.Client, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(5*time.Second))
-	defer cancel()
-	var errs []error
-	for _, c := range clients {
-		st, err := c.Status(ctx)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		answers, responders = append(answers, st), append(responders, c)
-	}
-	return answers, responders, errors.Join(errs...)
-}
-
 func clusterStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the master, and the log position and state of each node",
-		Long: `Shows the cluster as the local node sees it. A slave asks the master for the lag and the bridges.
+		Long: `Shows the cluster as the selected nodes see it. A slave asks the master for the lag and the bridges.
 
 The exit status is 1 if no node responds or there is no master. With --complete, it is also 1
 if a configured node is not a member, is missing, is catching up, or is not eligible for

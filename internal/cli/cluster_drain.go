@@ -47,7 +47,9 @@ whose loss it cannot count.`,
 		if err != nil {
 			return err
 		}
-		if len(args) == 0 && len(clients) > 1 {
+		if len(args) == 0 && clients[0].IsRemote() {
+			return usagef("name the node to drain, because a URL can lead to any node")
+		} else if len(args) == 0 && len(clients) > 1 {
 			return usagef("several nodes are selected with --data: name the node to drain")
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)

@@ -27,7 +27,7 @@ You do not need it if the nodes have a securityToken or certificates, or if a no
 its store directory moved away.`,
 		Args: cobra.ExactArgs(1),
 	}
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	withdraw := c.Flags().Bool("withdraw", false, "withdraw the approval of a node that has not become a member")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		st, node, err := s.preferMaster(c.Context())
@@ -108,7 +108,7 @@ func confirmInit(st console.Status, _ []string) (confirmation, error) {
 // membershipCommand completes c as a command that asks for confirmation and then sends a membership
 // request to a local node. It prefers the master.
 func membershipCommand(c *cobra.Command, prompt func(console.Status, []string) (confirmation, error), request func(args []string) map[string]string) *cobra.Command {
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	var yes bool
 	addYesFlag(c, &yes)
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -38,7 +38,7 @@ func podCommand() *cobra.Command {
 		Use: "label-pod", Short: "Keep a label of the Kubernetes pod set to the node's role", Args: cobra.NoArgs,
 		Long: "Runs next to a node in the same pod, and sets a label of the pod to master or slave. A Service\ncan use the label to select the master. The variables POD_NAME and POD_NAMESPACE identify the pod.",
 	}
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	label := c.Flags().String("label", "quorate-role", "name of the label")
 	files := c.Flags().String("account", podAccountDir, "directory with the token and the CA certificate of the pod's service account")
 	c.RunE = func(c *cobra.Command, _ []string) error {

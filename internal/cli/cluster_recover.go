@@ -39,7 +39,7 @@ First make sure that the other disks are really lost, and not just unreachable o
 Run the command for one node only. If it is interrupted, run it again.`,
 	}
 	r := &recoverRun{}
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	addYesFlag(c, &r.yes)
 	c.Flags().BoolVar(&r.json, "json", false, "print the stores and the possible data loss as JSON; changes nothing without --yes")
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -22,7 +22,7 @@ func completeNames(c *cobra.Command, kind string) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
-			s := &sockets{}
+			s := &sockets{remote: &remote{flag: flagsOf(c)}}
 			s.file, _ = c.Flags().GetString("config")
 			s.data, _ = c.Flags().GetStringArray("data")
 			var found api.List[api.Destination]

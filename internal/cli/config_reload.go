@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -66,7 +67,11 @@ connected consumer other queues. That can affect names such as Consumer.A.Virtua
 	asJSON := c.Flags().Bool("json", false, "print the applied changes of each node as JSON")
 	force := c.Flags().Bool("force", false, "reload even if the changes drop pending messages")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if len(s.data) > 1 {
+		clients, err := s.clients()
+		if err != nil {
+			return err
+		}
+		if len(clients) > 1 {
 			diffs, err := s.configDiffs(c.Context(), http.MethodGet, "diff")
 			if i := slices.IndexFunc(diffs, needsRestart); err == nil && i >= 0 {
 				err = fmt.Errorf("a change of %s needs a restart: see quorate config diff", diffs[i].Node)
@@ -98,11 +103,11 @@ func (s *sockets) configDiffs(ctx context.Context, method, route string) ([]cons
 		return nil, err
 	}
 	var diffs []console.ConfigDiff
-	for i, client := range clients {
+	for _, client := range clients {
 		var d console.ConfigDiff
 		if err := client.Ask(ctx, method, "/api/v1/configuration/"+route, nil, &d); err != nil {
-			if len(clients) > 1 {
-				err = fmt.Errorf("%s: %w", s.data[i], err)
+			if len(clients) > 1 && !strings.HasPrefix(err.Error(), client.String()) {
+				err = fmt.Errorf("%s: %w", client, err)
 			}
 			return diffs, err
 		}

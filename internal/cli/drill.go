@@ -68,6 +68,9 @@ ActiveMQ's Java client does at worst. The score therefore shows what a Java appl
 A drill affects all clients, and killing the master loses non-persistent messages. The command
 refuses to run while a node is missing.
 
+--user, --password and --token-file are the login of the test clients. They also serve for --url,
+unless its variables hold a login. With --url, the score is saved only with --history.
+
   quorate drill --data DIR                               transfer leadership (the default)
   quorate drill --data DIR --watch 60s                   measure while you cause a failure yourself
   quorate drill --data DIR --restart 'systemctl restart quorate'
@@ -75,10 +78,11 @@ refuses to run while a node is missing.
   quorate drill history --data DIR                       show the scores of earlier drills`,
 		Args: cobra.NoArgs,
 	}
-	d := &drillRun{traffic: &traffic{threads: 1}, sockets: socketsOf(c)}
+	d := &drillRun{traffic: &traffic{threads: 1}, sockets: localSocketsOf(c)}
 	f := c.Flags()
 	d.addLoginFlags(c, "")
-	f.Lookup("broker-url").Usage += ". The default is derived from the status of the local node"
+	d.remote = remoteOf(c)
+	f.Lookup("broker-url").Usage += ". The default is derived from the status of the nodes"
 	f.BoolVarP(&d.quiet, "quiet", "q", false, "print only the score, without progress")
 	f.BoolVar(&d.transfer, "transfer", false, "transfer leadership to the best slave (the default)")
 	f.StringVar(&d.restart, "restart", "", "run this shell `command` to restart a node")
@@ -168,7 +172,7 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 		return nil, err
 	}
 	if d.url == "" {
-		if d.url, err = drillURL(answers); err != nil {
+		if d.url, err = drillURL(seenFromHere(answers, nodes)); err != nil {
 			return nil, err
 		}
 	}
@@ -242,7 +246,7 @@ func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 	})
 }
 
-// masterAfter sets s.MasterAfter to the master that a local node reports. If no node responds, the
+// masterAfter sets s.MasterAfter to the master that a node reports. If no node responds, the
 // field keeps its value, which is the address that the drill's producer last used.
 func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -256,6 +260,9 @@ func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 
 // saveScore appends the score to the history file.
 func (d *drillRun) saveScore(s *drill.Score) error {
+	if d.history == "" && d.remoteClients != nil { // this machine has no data directory
+		return nil
+	}
 	file, err := d.historyFile(d.history)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/console"
 )
 
-// chooseFault returns the fault that the flags select. nodes are the local nodes that responded,
+// chooseFault returns the fault that the flags select. nodes are the nodes that responded,
 // and answers are their statuses.
 func (d *drillRun) chooseFault(ctx context.Context, answers []console.Status, nodes []*console.Client) (*drill.Fault, error) {
 	best := bestInformed(answers)
@@ -73,6 +73,24 @@ func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error)
 	st := bestInformed(answers)
 	err = errors.Join(err, checkRedundancy(st, &drill.Fault{}))
 	return err == nil && st.Master != "", err
+}
+
+// seenFromHere gives the connectors of remote nodes the host of their URL, unless they listen on a certain address of
+// the network. Otherwise the drill would connect to this machine.
+func seenFromHere(answers []console.Status, nodes []*console.Client) []console.Status {
+	answers = slices.Clone(answers)
+	for i := range answers {
+		answers[i].Connectors = slices.Clone(answers[i].Connectors)
+		for j, c := range answers[i].Connectors {
+			host, port, err := net.SplitHostPort(c.Address)
+			ip := net.ParseIP(host)
+			ofOwnMachine := host == "" || ip.IsUnspecified() || ip.IsLoopback()
+			if err == nil && ofOwnMachine && nodes[i].IsRemote() {
+				answers[i].Connectors[j].Address = net.JoinHostPort(nodes[i].Host(), port)
+			}
+		}
+	}
+	return answers
 }
 
 // drillURL builds the failover URL of the drill's client. The client uses OpenWire, as Java

@@ -26,7 +26,7 @@ network that drops packets. Time until "Clients are accepted" points to slow dis
 after that line to the reconnect delays of the clients.`,
 		Args: cobra.NoArgs,
 	}
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	file := c.Flags().String("history", "", "`file` with the scores; the default is "+historyName+" in the data directory")
 	limit := c.Flags().Int("count", 20, "maximum number of drills to show; 0 shows all")
 	asJSON := c.Flags().Bool("json", false, "print the scores as JSON")

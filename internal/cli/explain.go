@@ -30,7 +30,7 @@ value, the destinations that its messages are copied or forwarded to, and the li
 destinations share.
 
 With --config, the command reads the file as a node would, and no node has to be running.
-Otherwise it queries the running node of the data directory.
+Otherwise it queries the running node of the data directory, or of --url.
 
   quorate explain queue orders.eu --config conf/activemq.xml
   quorate explain topic prices --config conf/activemq.xml --all
@@ -55,12 +55,13 @@ func explainKind(name string, kind message.Kind) *cobra.Command {
 	all := c.Flags().Bool("all", false, "also show the settings that have their default value")
 	asJSON := c.Flags().Bool("json", false, "print all settings as JSON")
 	s := settingsOf(c)
+	nodes := &sockets{remote: remoteOf(c)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		destination, err := nameOf(name, args[0])
 		if err != nil {
 			return err
 		}
-		x, reasons, err := explain(c.Context(), s, message.Destination{Kind: kind, Name: destination})
+		x, reasons, err := explain(c.Context(), s, nodes, message.Destination{Kind: kind, Name: destination})
 		if err != nil {
 			return err
 		}
@@ -78,26 +79,39 @@ func explainKind(name string, kind message.Kind) *cobra.Command {
 
 // explain returns the settings of a destination. If a file or flags define a configuration, or if
 // no node is running, it evaluates the configuration itself. Otherwise it queries the node of the
-// data directory. For a queue, the master also returns the reasons why messages are not being
-// consumed.
-func explain(ctx context.Context, s *settings, d message.Destination) (x console.Explanation, reasons []model.Reason, err error) {
+// data directory, or the first node that answers at a URL.
+func explain(ctx context.Context, s *settings, nodes *sockets, d message.Destination) (x console.Explanation, reasons []model.Reason, err error) {
+	if byURL, err := nodes.remote.selected(s.file != "" || len(s.changed())+len(s.define) > 0); err != nil {
+		return x, nil, err
+	} else if byURL {
+		_, running, err := nodes.preferMaster(ctx)
+		if err != nil {
+			return x, nil, err
+		}
+		return explainAt(ctx, running, d)
+	}
 	cfg, report, err := s.load(nil)
 	if err != nil {
 		return x, nil, err
 	}
 	if s.file == "" && os.Getenv(config.FileVariable) == "" && !s.configures() {
-		ctx, cancel := context.WithTimeout(ctx, timing.Timeout(5*time.Second))
-		defer cancel()
-		node := console.NewClient(cfg.AdminSocket)
-		if x, err = node.Explain(ctx, d); !errors.Is(err, console.ErrNotRunning) {
-			if d.Kind == message.Queue && err == nil && node.Ask(ctx, http.MethodGet, "/api/v1/queues/"+url.PathEscape(d.Name)+"/why", nil, &reasons) != nil {
-				reasons = nil // there is no master, or the queue does not exist yet
-			}
+		if x, reasons, err = explainAt(ctx, console.NewClient(cfg.AdminSocket), d); !errors.Is(err, console.ErrNotRunning) {
 			return x, reasons, err
 		}
 	}
 	x, err = node.Explain(cfg, report, d)
 	return x, nil, err
+}
+
+// explainAt queries a running node. For a queue, the master also returns the reasons why messages are not being consumed.
+func explainAt(ctx context.Context, running *console.Client, d message.Destination) (x console.Explanation, reasons []model.Reason, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(5*time.Second))
+	defer cancel()
+	x, err = running.Explain(ctx, d)
+	if d.Kind == message.Queue && err == nil && running.Ask(ctx, http.MethodGet, "/api/v1/queues/"+url.PathEscape(d.Name)+"/why", nil, &reasons) != nil {
+		reasons = nil // there is no master, or the queue does not exist yet
+	}
+	return x, reasons, err
 }
 
 // An explanation is a console.Explanation with methods that print it as text.

@@ -19,7 +19,7 @@ const (
 	failoverRetry    = 200 * time.Millisecond
 )
 
-// reachable returns an error if no local node leads to the master. A command that waits through failovers calls it first.
+// reachable returns an error if no selected node leads to the master. A command that waits through failovers calls it first.
 func (s *sockets) reachable(ctx context.Context) error {
 	return s.onMaster(ctx, func(*console.Client) error { return nil })
 }

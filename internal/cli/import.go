@@ -52,7 +52,7 @@ LOCK, log and store belong to Quorate. Only these entries belong to ActiveMQ:
   Scheduler  BROKERNAME/scheduler in the data directory`,
 		Args: cobra.MinimumNArgs(1),
 	}
-	im := &storeImport{migration: &migration{from: &traffic{}, to: &traffic{}, sockets: socketsOf(c), moved: map[string]int{}}}
+	im := &storeImport{migration: &migration{from: &traffic{}, to: &traffic{}, sockets: localSocketsOf(c), moved: map[string]int{}}}
 	f := c.Flags()
 	f.StringVar(&im.to.url, "to", "", "`URL` of the broker; the default is the cluster of this machine's node")
 	f.StringVar(&im.to.user, "to-user", "", "user name at the broker")

@@ -84,7 +84,7 @@ If the target is an ActiveMQ:
   - Connected non-durable subscribers also receive the messages of durable subscriptions.`,
 		Args: cobra.ExactArgs(1),
 	}
-	m := &migration{from: &traffic{}, to: &traffic{}, sockets: socketsOf(c), moved: map[string]int{}}
+	m := &migration{from: &traffic{}, to: &traffic{}, sockets: localSocketsOf(c), moved: map[string]int{}}
 	f := c.Flags()
 	f.StringVar(&m.to.url, "to", "", "URL of the target broker; the default is the local node's cluster")
 	f.StringVar(&m.from.user, "user", "", "user name for the source broker")

@@ -97,7 +97,7 @@ func (l *launch) warnOfIgnored(warnings io.Writer, environ []string, old config.
 	for _, v := range environ {
 		name, value, _ := strings.Cut(v, "=")
 		prefix, key, _ := strings.Cut(name, "_")
-		locates := slices.Contains([]string{"DATA", "SOCKET", "PIDFILE", "HOME", "BASE", "USER"}, key)
+		locates := slices.Contains([]string{"DATA", "SOCKET", "PIDFILE", "HOME", "BASE", "USER"}, key) || config.IsURLVariable(name)
 		if (prefix == "QUORATE" || prefix == "ACTIVEMQ") && !locates && value != variable(l.environ, name) && value != variable(old.Environ, name) {
 			fmt.Fprintf(warnings, "warning: the node keeps its previous environment: to apply %s, stop the node and start it again\n", printable(name))
 		}

@@ -45,7 +45,7 @@ node at once, and to the others as soon as the cluster can store it.`,
 // loginCommand completes c as a command that prints the login from a route of the local node. It calls unpublished if
 // the other nodes do not accept that login yet.
 func loginCommand(c *cobra.Command, path string, unpublished func(c *cobra.Command, why string) error) *cobra.Command {
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	asJSON := c.Flags().Bool("json", false, "print the login as JSON")
 	c.Args = cobra.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) error {

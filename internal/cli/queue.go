@@ -42,7 +42,7 @@ func queueCommand() *cobra.Command {
 	return c
 }
 
-// onMaster calls do with the client of a selected local node that reaches the master.
+// onMaster calls do with the client of a selected node that reaches the master.
 func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) error {
 	clients, err := s.clients()
 	if err != nil {
@@ -52,13 +52,17 @@ func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) 
 	if err != nil {
 		return err
 	}
+	s.prefer(client)
 	return do(client)
 }
 
-// reachMaster returns the master if it is among the local nodes, or else a node that forwards requests
+// reachMaster returns the master if it is among the selected nodes, or else a node that forwards requests
 // to the master.
 func reachMaster(ctx context.Context, clients []*console.Client) (*console.Client, console.Status, error) {
-	answers, responders, err := queryStatus(ctx, clients)
+	answers, responders, err := queryUntil(ctx, clients, func(c *console.Client, st console.Status) bool {
+		follows := st.Role == console.Slave && st.Ready
+		return st.Role == console.Master || c.IsRemote() && follows
+	})
 	if len(answers) == 0 {
 		return nil, console.Status{}, err
 	}

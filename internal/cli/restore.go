@@ -63,7 +63,7 @@ away. Times have a resolution of one second, and a node that restarts loses the 
 entries that it has written since the last backup run.`,
 		Args: cobra.ExactArgs(1),
 	}
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	store := c.Flags().String("store", "", "store directory to create; the default is the store directory in the configuration")
 	until := c.Flags().String("until", "", "restore up to this point: a time, a duration before now such as 90m, or the number of a log entry")
 	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; the default is the brokerName in the configuration")

@@ -20,6 +20,7 @@ type settings struct {
 	define []string
 	set    *pflag.FlagSet
 	starts bool // the command starts a node
+	local  bool // the command addresses a running node, or its users, and can do so only on the node's machine
 
 	// These are set by sources.
 	installed *installation
@@ -30,6 +31,7 @@ type settings struct {
 // settingsOf adds the configuration flags to a command.
 func settingsOf(c *cobra.Command) *settings {
 	s := &settings{set: c.Flags(), starts: slices.Contains([]string{"start", "restart", consoleName}, c.Name())}
+	s.local = slices.Contains([]string{"stop", "restart", "status", "kill", "access"}, c.Name())
 	c.Flags().SortFlags = false
 	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml to read; without a file (from this flag or "+config.FileVariable+"), the default is a single node on the loopback interface")
 	c.Flags().StringArrayVarP(&s.define, "define", "D", nil, "set ${name} in the file with `name=value`; may be repeated")
@@ -111,6 +113,11 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 			return src, usagef("argument %q: the configuration file %s was already given", a, src.File)
 		}
 		src.File = a
+	}
+	if chosen := src.File != "" || len(src.Flags) > 0; s.local && !chosen {
+		if err := checkNoURL(localSelection); err != nil {
+			return src, err
+		}
 	}
 	if src.File == "" {
 		src.File = os.Getenv(config.FileVariable)

@@ -179,7 +179,7 @@ entries, and the pending messages among them. The old store is kept in a subdire
 store directory until you delete it.`,
 		Args: cobra.NoArgs,
 	}
-	s := socketsOf(c)
+	s := localSocketsOf(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		src, err := s.sources()
 		if err != nil {

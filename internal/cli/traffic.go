@@ -43,9 +43,13 @@ func trafficOf(c *cobra.Command) *traffic {
 	t := &traffic{}
 	f := c.Flags()
 	f.StringVar(&t.destination, "destination", "/queue/TEST", "destination as /queue/NAME or /topic/NAME; queue://NAME and topic://NAME are accepted too")
-	c.PreRun = func(c *cobra.Command, _ []string) {
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		endWithOutput()
 		warnOfAmbiguity(c.ErrOrStderr(), t.destination)
+		if f.Changed("broker-url") {
+			return nil
+		}
+		return checkNoURL("--broker-url")
 	}
 	numberVar(f, &t.count, "count", 1000, "number of messages for all threads together; 0 runs until Ctrl-C")
 	numberVar(f, &t.threads, "threads", 1, "number of threads, each with its own connection")

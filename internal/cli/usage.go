@@ -73,7 +73,7 @@ func checkValuesGiven(c *cobra.Command, line []string) error {
 // checkNotEmpty refuses a blank value, as from an unset shell variable, where the default would move or remove other
 // messages. For other flags, an empty value selects the default.
 func checkNotEmpty(c *cobra.Command) error {
-	names := []string{"config", "id", "to"}
+	names := []string{"config", "id", "to", "url"}
 	if slices.Contains([]string{"move", "remove", "retry"}, c.Name()) {
 		names = append(names, "selector")
 	}

@@ -271,6 +271,21 @@ func (l *loader) environment() {
 // caller reads it when it fills Sources.
 const FileVariable = envPrefix + "CONFIG"
 
+// The variables that select a console port for the commands, and hold the login for it. A node ignores them. Their names
+// cannot be mistaken for the node's own login.
+const (
+	URLVariable         = envPrefix + "URL"
+	URLUserVariable     = URLVariable + "_USER"
+	URLPasswordVariable = URLVariable + "_PASSWORD"
+	URLTokenVariable    = URLVariable + "_TOKEN_FILE"
+	URLCAVariable       = URLVariable + "_CA_FILE"
+)
+
+// IsURLVariable reports whether name is URLVariable, or belongs to its login.
+func IsURLVariable(name string) bool {
+	return slices.Contains([]string{URLVariable, URLUserVariable, URLPasswordVariable, URLTokenVariable, URLCAVariable}, name)
+}
+
 const envPrefix = "QUORATE_"
 
 // flags applies the command-line flags.

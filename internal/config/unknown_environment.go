@@ -54,9 +54,9 @@ func (l *loader) unknownVariables() {
 	}
 }
 
-// usesVariable reports whether the configuration, the start script or Kubernetes accounts for a variable.
+// usesVariable reports whether the configuration, a command, the start script or Kubernetes accounts for a variable.
 func (l *loader) usesVariable(name string) bool {
-	if l.consulted[name] || l.refersTo(name) {
+	if l.consulted[name] || l.refersTo(name) || IsURLVariable(name) {
 		return true
 	}
 	if kubernetesVariable.MatchString(name) || scriptVariable.MatchString(name) {

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/url"
 	"syscall"
 
 	"github.com/quorate/quorate/internal/base/platform"
@@ -28,9 +29,10 @@ type Refusal struct {
 // Error implements error.
 func (r *Refusal) Error() string { return r.Text }
 
-// Client sends requests to a node over its management socket.
+// Client sends requests to a node over its management socket, or over its console port.
 type Client struct {
-	path string
+	path string // of the socket, or the URL of the console port
+	host string // of the console port; empty for a socket
 	http *http.Client
 }
 
@@ -43,10 +45,27 @@ func NewClient(path string) *Client {
 	}}}
 }
 
+// IsRemote reports whether the client uses a console port.
+func (c *Client) IsRemote() bool { return c.host != "" }
+
+// Host returns the host of a remote client's URL.
+func (c *Client) Host() string { return c.host }
+
+// String returns the path of the socket, or the URL.
+func (c *Client) String() string { return c.path }
+
+// route returns the socket's own path for an operation, which also a node without a store serves, or the path in the API.
+func (c *Client) route(socket, api string) string {
+	if c.IsRemote() {
+		return "/api/v1" + api
+	}
+	return socket
+}
+
 // Status returns the node's status.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	var st Status
-	_, err := c.call(ctx, http.MethodGet, "/status", nil, &st)
+	_, err := c.call(ctx, http.MethodGet, c.route("/status", "/cluster"), nil, &st)
 	return st, err
 }
 
@@ -64,7 +83,7 @@ func (c *Client) Health(ctx context.Context) (Health, error) {
 // is empty. It returns the node's status after the transfer.
 func (c *Client) Transfer(ctx context.Context, to string) (Status, error) {
 	var st Status
-	_, err := c.call(ctx, http.MethodPost, "/transfer", transferRequest{to}, &st)
+	_, err := c.call(ctx, http.MethodPost, c.route("/transfer", "/cluster/transfer"), transferRequest{to}, &st)
 	return st, err
 }
 
@@ -74,7 +93,7 @@ func (c *Client) Stop(ctx context.Context) error {
 	return err
 }
 
-// Ask sends a request to the JSON API or to Jolokia over the socket. If in is not nil, it is sent
+// Ask sends a request to the JSON API or to Jolokia. If in is not nil, it is sent
 // as the JSON body, and a json.RawMessage is sent unchanged. The response is decoded into out.
 // If out is an *io.ReadCloser, it receives the body instead, which the caller must close.
 func (c *Client) Ask(ctx context.Context, method, path string, in, out any) error {
@@ -82,7 +101,7 @@ func (c *Client) Ask(ctx context.Context, method, path string, in, out any) erro
 	return err
 }
 
-// HTTP returns an HTTP client that sends every request to the socket, regardless of the host in the
+// HTTP returns an HTTP client that sends every request to the node, regardless of the host in the
 // URL.
 func (c *Client) HTTP() *http.Client { return c.http }
 
@@ -101,7 +120,9 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (_ *http
 		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := c.http.Do(req)
-	if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {
+	if failed, ok := errors.AsType[*url.Error](err); ok && c.IsRemote() {
+		err = failed.Err // its URL has a placeholder for the host
+	} else if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {
 		err = ErrNotRunning
 	}
 	if err != nil {

@@ -47,7 +47,7 @@ type ExplainedWay struct {
 // Explain returns the settings and routes that apply to a destination.
 func (c *Client) Explain(ctx context.Context, d message.Destination) (Explanation, error) {
 	var x Explanation
-	_, err := c.call(ctx, http.MethodGet, "/explain?destination="+url.QueryEscape(d.String()), nil, &x)
+	_, err := c.call(ctx, http.MethodGet, c.route("/explain", "/explain")+"?destination="+url.QueryEscape(d.String()), nil, &x)
 	return x, err
 }
 

@@ -22,6 +22,8 @@ type Options struct {
 	PID        int        // --pid, or 0
 	Addresses  [][]string // for each --jmxurl and --amqurl that has ports, its local addresses as host:port
 
+	Remote map[string]string // --url and the options of its login, by their names without dashes
+
 	include, exclude     []string // MBean object names, with wildcards
 	view                 []string // attributes to print; all if empty
 	selectors            []string
@@ -32,17 +34,20 @@ type Options struct {
 }
 
 // Parse parses a command line in ActiveMQ's syntax. It does not use a flag library, because none
-// accepts options such as -QQueue=orders. Options for credentials are accepted
-// and ignored.
+// accepts options such as -QQueue=orders. Without a console's URL, options for credentials
+// are accepted and ignored.
 func Parse(args []string) (*Options, error) {
-	o := &Options{}
+	o := &Options{Remote: map[string]string{}}
 	var err error
 	valued := map[string]func(string) error{
 		"--view": func(v string) error { o.view = append(o.view, strings.Split(v, ",")...); return nil }, "--msgsel": o.addSelector,
 		"--objname": func(v string) error { o.include = append(o.include, withDomain(v)); return nil }, "--xobjname": func(v string) error { o.exclude = append(o.exclude, withDomain(v)); return nil },
 		"--config": func(v string) error { o.ConfigFile = v; return nil }, "--data": func(v string) error { o.DataDirs = append(o.DataDirs, v); return nil },
-		"--jmxurl": o.addURL, "--amqurl": o.setBrokerURL, "--jmxuser": nil, "--jmxpassword": nil, "--pid": o.setPID, "--user": nil, "--password": nil,
+		"--jmxurl": o.addURL, "--amqurl": o.setBrokerURL, "--jmxuser": nil, "--jmxpassword": nil, "--pid": o.setPID,
 		"--factory": nil, "--passwordFactory": nil, "--invoke": func(v string) error { o.invoke = v; return nil },
+	}
+	for _, name := range []string{"url", "user", "password", "password-file", "token-file", "ca-file"} {
+		valued["--"+name] = func(v string) error { o.Remote[name] = v; return nil }
 	}
 	for i := 0; i < len(args); i++ {
 		name, value, given := strings.Cut(args[i], "=")
@@ -61,7 +66,7 @@ func Parse(args []string) (*Options, error) {
 					o.doubt = fmt.Errorf("%s requires a value, but an option follows: if that is the value, write %[1]s=VALUE", name)
 				}
 			}
-			if strings.TrimSpace(value) == "" && name == "--config" {
+			if strings.TrimSpace(value) == "" && (name == "--config" || name == "--url") {
 				return nil, fmt.Errorf("%s is empty", name)
 			}
 			if take != nil {
@@ -118,7 +123,7 @@ func (o *Options) addSelector(text string) error {
 	return nil
 }
 
-// addURL rejects the address of another machine, because the tasks always query the local node.
+// addURL rejects the address of another machine, which only --url selects.
 func (o *Options) addURL(address string) error {
 	if !urlHost.MatchString(address) {
 		o.doubt = fmt.Errorf("%q is not a URL with a host: omit it, and select the node with --config or --data", address)
@@ -126,7 +131,7 @@ func (o *Options) addURL(address string) error {
 	var local []string
 	for _, m := range urlHost.FindAllStringSubmatch(address, -1) {
 		if host := m[1]; !slices.Contains([]string{"localhost", "127.0.0.1", "[::1]", "0.0.0.0"}, host) {
-			return fmt.Errorf("%s: tasks can query only the local node; run the task on %s, or use http://%[2]s:8161/api/jolokia", address, host)
+			return fmt.Errorf("%s: tasks can query only the local node with this option; run the task on %s, or use --url http://%[2]s:8161", address, host)
 		}
 		if m[2] != "" {
 			local = append(local, m[1]+m[2])
