@@ -19,7 +19,7 @@ import (
 
 // TestBesideActiveMQ runs the programs in test/clients/compare against a real ActiveMQ and against
 // a node with the same activemq.xml. Their output must be equal except for the lines in
-// differences.txt, which docs/differences.md explains. QUORATE_PARTS is a pattern that selects the
+// differences.txt, which docs/reference/activemq.md explains. QUORATE_PARTS is a pattern that selects the
 // sections to run.
 func TestBesideActiveMQ(t *testing.T) {
 	if os.Getenv("QUORATE_COMPAT") == "" {

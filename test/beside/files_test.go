@@ -18,7 +18,7 @@ import (
 
 // TestFiles loads each file of testdata/files in both brokers. It compares each value that the file
 // sets, for the destinations named in the file's comment "ask: queue://a topic://b". A file with
-// the comment "differs: NAME" demonstrates that row of docs/differences.md.
+// the comment "differs: NAME" demonstrates that row of docs/reference/activemq.md.
 func TestFiles(t *testing.T) {
 	path := classes(t)
 	each(t, "testdata/files/*.xml", func(t *testing.T, file, text string) {

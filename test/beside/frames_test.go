@@ -29,7 +29,7 @@ import (
 //
 // ${name} in a frame expands to that header of the last MESSAGE. Both brokers must send the same
 // frames, except for generated names and error texts. A script that begins with "differs: NAME"
-// demonstrates that row of docs/differences.md. The brokers have different default delivery modes, so a SEND
+// demonstrates that row of docs/reference/activemq.md. The brokers have different default delivery modes, so a SEND
 // without one gets persistent:false, except in the script for that difference.
 func TestFrames(t *testing.T) {
 	addresses := brokers(t)
@@ -45,7 +45,7 @@ func compare(t *testing.T, text, theirs, ours string) {
 	row := differs.FindStringSubmatch(text)
 	switch {
 	case row != nil && !inTable(t, row[1]):
-		t.Errorf("docs/differences.md has no row %q", row[1])
+		t.Errorf("docs/reference/activemq.md has no row %q", row[1])
 	case row != nil && theirs == ours:
 		t.Errorf("both brokers behave the same: the row %q may be out of date\n%s", row[1], ours)
 	case row == nil && theirs != ours:
@@ -55,10 +55,10 @@ func compare(t *testing.T, text, theirs, ours string) {
 
 var differs = regexp.MustCompile(`(?m)^(?:\s*<!-- )?differs: (.*?)(?: -->)?$`)
 
-// inTable reports whether docs/differences.md has a row with the given name.
+// inTable reports whether docs/reference/activemq.md has a row with the given name.
 func inTable(t *testing.T, name string) bool {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/differences.md")
+	page, err := os.ReadFile("../../docs/reference/activemq.md")
 	if err != nil {
 		t.Fatal(err)
 	}

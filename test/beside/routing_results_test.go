@@ -108,7 +108,7 @@ func unlisted(script, theirs, ours string) string {
 	return diff
 }
 
-// listed has the rows of docs/differences.md that scripts can meet. Each function removes the
+// listed has the rows of docs/reference/activemq.md that scripts can meet. Each function removes the
 // effect of its row from the results of ActiveMQ and Quorate.
 var listed = []struct {
 	row    string
@@ -190,7 +190,7 @@ var listed = []struct {
 func TestRoutingDifferencesAreListed(t *testing.T) {
 	for _, difference := range listed {
 		if !inTable(t, difference.row) {
-			t.Errorf("docs/differences.md has no row %q", difference.row)
+			t.Errorf("docs/reference/activemq.md has no row %q", difference.row)
 		}
 	}
 }

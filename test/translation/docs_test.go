@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/protocol/amqp/mapping"
 )
 
-// TestDocumented compares each table cell of docs/protocols.md with the recordings that
-// TestRecorded enforces.
+// TestDocumented compares each table cell of docs/reference/conversions.md, and the fields of
+// docs/protocols.md, with the recordings that TestRecorded enforces.
 func TestDocumented(t *testing.T) {
 	shown := sections(t, recordings)
 	for name, own := range sections(t, "testdata/own.txt") {
@@ -67,7 +67,9 @@ func TestDocumented(t *testing.T) {
 			}
 		},
 	}
-	for name, table := range tables(t, "../../docs/protocols.md") {
+	documented := tables(t, "../../docs/reference/conversions.md")
+	documented["Fields"] = tables(t, "../../docs/protocols.md")["Fields"]
+	for name, table := range documented {
 		check := checks[name]
 		if check == nil {
 			continue

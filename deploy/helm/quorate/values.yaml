@@ -69,7 +69,7 @@ service:
 terminationGracePeriodSeconds: 60
 
 # helm upgrade refuses to begin while a pod is down. Admission policies hold back every other rolling update too. They need
-# Kubernetes 1.30, and the right to create a ValidatingAdmissionPolicy, which has no namespace. See docs/kubernetes.md.
+# Kubernetes 1.30, and the right to create a ValidatingAdmissionPolicy, which has no namespace. See docs/reference/containers.md.
 admissionPolicy: false
 
 # required: no two nodes share a machine. preferred: nodes share a machine only if there are too few machines.
