@@ -55,7 +55,8 @@ func (f Found) Compare(o Found) int {
 	return cmp.Or(cmp.Compare(f.q.name, o.q.name), cmp.Compare(f.q.id, o.q.id))
 }
 
-// listed has all destinations except temporary ones. It changes under the registry's lock.
+// listed has all destinations except temporary ones. It changes under the registry's lock. Its readers do not take
+// that lock, so a destination must be complete before it is added.
 type listed struct{ queues, topics, durables catalog[Found] }
 
 // topicsAndDurables merges the two lists, so that each topic precedes its subscriptions.

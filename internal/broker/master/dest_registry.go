@@ -102,7 +102,9 @@ func (reg *registry) load() {
 			reg.indexQueue(b)
 		case store.KindSubscription:
 			if !isRetainedQueue(&q) && !isHandoverQueue(&q) {
-				reg.addDurable(q.ID, q.Name, q.Subscription, charge{}).recoverFrom(q)
+				b := reg.addDurable(q.ID, q.Name, q.Subscription, charge{})
+				b.recoverFrom(q)
+				reg.listed.durables.add(Found{q: b})
 			}
 		}
 	}
@@ -143,7 +145,7 @@ func (b *mailbox) recoverFrom(q store.QueueInfo) {
 }
 
 // addDurable creates the mailbox of a durable subscription. The lock is held. taken is zero if the
-// subscription has not been counted yet.
+// subscription has not been counted yet. The caller completes the mailbox, and then adds it to listed.
 func (reg *registry) addDurable(id store.QueueID, name string, sub *store.Subscription, taken charge) *mailbox {
 	ms := reg.master
 	b := reg.newMailbox(message.Topics(sub.Topic), id, sub)
@@ -161,7 +163,6 @@ func (reg *registry) addDurable(id store.QueueID, name string, sub *store.Subscr
 		b.charge = reg.resources.force(durableCharge("", sub, sel))
 	}
 	reg.subs[subscriber{sub.Client, sub.Name}] = b
-	reg.listed.durables.add(Found{q: b})
 	if !b.ofBridge() { // a bridge's consumer announces the demand, with its path
 		ms.advisor.enqueueVirtual(&Event{Kind: DestinationAdded, Destination: b.dest, Durable: sub})
 	}

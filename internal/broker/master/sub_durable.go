@@ -323,6 +323,7 @@ func (ds *durables) created(out store.Outcome, err error, want store.Subscriptio
 		f.start(box)
 	}
 	ms.registry.recordCreator(out.Queue, taken.user)
+	reg.listed.durables.add(Found{q: box})
 	taken = charge{}
 }
 
