@@ -36,6 +36,7 @@ func queueCommand() *cobra.Command {
 		queueDropSelectorCommand(),
 		createCommand("queue"),
 		queueWhyCommand(),
+		producersCommand("queue"),
 		queueTapCommand(),
 	)
 	completeNames(c, "queues")

@@ -10,7 +10,7 @@ import (
 
 func topicCommand() *cobra.Command {
 	c := &cobra.Command{Use: "topic", Short: "List, inspect, create or delete topics"}
-	c.AddCommand(topicListCommand(), showCommand("topic"), createCommand("topic"), topicDeleteCommand())
+	c.AddCommand(topicListCommand(), showCommand("topic"), producersCommand("topic"), createCommand("topic"), topicDeleteCommand())
 	completeNames(c, "topics")
 	return c
 }

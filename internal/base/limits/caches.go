@@ -23,6 +23,8 @@ var caches = []Limit{
 		Beyond: "The queues with the fewest pending, arriving and leaving messages have no history."},
 	{Resource: "History of all queues for the console's charts", Scope: "node", Value: ChartMemory.Base, Unit: Bytes,
 		Beyond: "The queues with the lowest load lose their history."},
+	{Resource: "Pairs of a client and a destination for `quorate queue producers`", Scope: "broker", Source: "broker/master.maxSendMeters",
+		Beyond: "The less active half is forgotten."},
 	{Resource: "Deliveries and non-persistent messages for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
 		Beyond: "The oldest events are overwritten."},
 	{Resource: "Messages that `quorate message trace` shows for a W3C trace id or a correlation id", Scope: "request", Source: "storage/history.MaxFound",

@@ -68,9 +68,7 @@ func (c *catalog[T]) all() []T {
 // page returns a part of the items that keep selects, and the number of all those items. A nil keep selects all.
 func (c *catalog[T]) page(l Listing, keep func(T) bool) (items []T, total int) {
 	if keep != nil {
-		all := slices.DeleteFunc(c.all(), func(v T) bool { return !keep(v) })
-		from := min(l.Offset, len(all))
-		return all[from:][:min(l.Limit, len(all)-from)], len(all)
+		return partOf(l, slices.DeleteFunc(c.all(), func(v T) bool { return !keep(v) }))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,6 +88,12 @@ type Listing struct {
 }
 
 func (l Listing) matches(texts ...string) bool { return l.Matches == nil || l.Matches(texts...) }
+
+// partOf returns the page of all that l selects, and the length of all.
+func partOf[T any](l Listing, all []T) (page []T, total int) {
+	from := min(l.Offset, len(all))
+	return all[from:][:min(l.Limit, len(all)-from)], len(all)
+}
 
 // unlessAll returns keep, or nil if neither the search nor the user's permissions can omit an item.
 func unlessAll[T any](s *Scope, l Listing, keep func(T) bool) func(T) bool {

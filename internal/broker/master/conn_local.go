@@ -19,6 +19,8 @@ type localConn struct {
 	pipe pipeline
 	last message.Destination // destination of the last message sent
 
+	lastMeter atomic.Pointer[sendMeter] // see countSend
+
 	lastPermit permit     // caches the last successful write check; zero before the first
 	nextTag    requestTag // set by a relay for the duration of a send
 

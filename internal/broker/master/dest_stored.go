@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// storedTopics keeps the topics across a change of master if permissions are configured. A user
-// without the admin permission can use only the topics that exist. ActiveMQ restores its topics too.
+// storedTopics keeps the topics that operators create across a change of master. If permissions are configured, it
+// keeps all topics, because a user without the admin permission can use only those that exist.
 //
-// Each topic has a record in the queueState for as long as it is in the registry, so the limits on
+// Such a topic has a record in the queueState for as long as it is in the registry, so the limits on
 // destinations also bound the records. The key is topicKeyPrefix and the name. The value is
 // ordinaryTopic or operatorTopic, followed by the escaped user for whom the topic counts.
 type storedTopics struct {
@@ -55,7 +55,7 @@ func (s *storedTopics) restore() {
 	close(s.restored)
 }
 
-// wanted reports whether new topics are stored.
+// wanted reports whether the topics of clients are stored.
 func (s *storedTopics) wanted() bool {
 	if !s.complete || s.master.cfg.Access == nil { // restore adds the topics that are created before it
 		return false
@@ -67,11 +67,7 @@ func (s *storedTopics) wanted() bool {
 // addAll stores the topics that have no record yet. The registry's lock is held.
 func (s *storedTopics) addAll() {
 	for name, t := range s.master.registry.topics {
-		switch {
-		case s.master.retained.state.get(brokerRecords, topicKeyPrefix+name) != "":
-		case t.byOperator.Load():
-			s.add(t, operatorTopic)
-		default:
+		if s.master.retained.state.get(brokerRecords, topicKeyPrefix+name) == "" {
 			s.add(t, ordinaryTopic)
 		}
 	}
@@ -79,7 +75,7 @@ func (s *storedTopics) addAll() {
 
 // add stores a topic without waiting for the log. The registry's lock is held.
 func (s *storedTopics) add(t *topic, kind string) {
-	if !broker.IsAdvisory(t.dest) && s.wanted() {
+	if !broker.IsAdvisory(t.dest) && (kind == operatorTopic || s.wanted()) {
 		s.master.retained.state.set(brokerRecords, topicKeyPrefix+t.dest.Name, kind+url.QueryEscape(t.charge.user))
 	}
 }
@@ -109,9 +105,6 @@ func (s *storedTopics) explain(refusal error) error {
 
 // sync waits until the log has the earlier changes.
 func (s *storedTopics) sync(op string) error {
-	if s.master.cfg.Access == nil {
-		return nil
-	}
 	<-s.restored
 	return s.master.retained.state.sync(op)
 }
@@ -125,7 +118,6 @@ func (s *storedTopics) declare(op string, d message.Destination) error {
 	reg := &s.master.registry
 	reg.mu.RLock()
 	if t := reg.topics[d.Name]; t != nil {
-		t.byOperator.Store(true)
 		s.add(t, operatorTopic)
 	}
 	reg.mu.RUnlock()

@@ -167,3 +167,24 @@ func TestReloadKeepsAnOperatorsTopic(t *testing.T) {
 		r.login("w").sends(topic, 1, 1)
 	})
 }
+
+// Without permissions, only the topics that an operator has created survive a change of master.
+func TestCreatedTopicSurvivesWithoutPermissions(t *testing.T) {
+	r := newRig(t, nil)
+	check := func(exists map[string]bool) {
+		t.Helper()
+		r.failover()
+		<-r.b.current().registry.stored.restored
+		for name, want := range exists {
+			if _, got := r.b.Destination(topicNamed(name)); got != want {
+				t.Errorf("%s exists: %t, want %t", name, got, want)
+			}
+		}
+	}
+	r.connect("a").send(persistent(topicNamed("used"), "x"), nil)
+	r.must(r.b.Create(t.Context(), topicNamed("created")))
+	check(map[string]bool{"created": true, "used": false})
+	check(map[string]bool{"created": true})
+	r.must(r.b.DeleteTopic(t.Context(), "created"))
+	check(map[string]bool{"created": false})
+}

@@ -60,6 +60,7 @@ type master struct {
 	accounts    accounts
 	trace       tracer
 	taps        taps
+	senders     sendMeters
 	conns       connTable
 	deferred    deferredWork
 	exposure    exposureCache

@@ -106,6 +106,27 @@ func (s *Scope) Producers() []ProducerStats {
 	return visible(s, s.b.Producers(), func(p *ProducerStats) message.Destination { return p.Destination })
 }
 
+// SenderPage lists the senders of d. It omits the name of a destination that leads to d, unless the user may see it.
+func (s *Scope) SenderPage(d message.Destination, l Listing) (page []SenderStats, total int) {
+	if !s.sees(d) {
+		return nil, 0
+	}
+	page, total = partOf(l, slices.DeleteFunc(s.b.SendersOf(d), func(o SenderStats) bool { return !l.matches(o.Connection, o.ClientID, o.User, o.Remote) }))
+	for i := range page {
+		if !s.sees(page[i].To) {
+			page[i].To = d
+		}
+	}
+	return page, total
+}
+
+func (s *Scope) SenderCount(d message.Destination) int {
+	if !s.sees(d) {
+		return 0
+	}
+	return s.b.SenderCount(d)
+}
+
 func (s *Scope) Blocked() []BlockedStats {
 	all := visible(s, s.b.Blocked(), func(b *BlockedStats) message.Destination { return b.Destination })
 	if s.MayRead(everything) != nil {

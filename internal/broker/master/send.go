@@ -82,7 +82,7 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 	}
 	o := newSendOp("send", s, done)
 	o.room = a.room
-	c.stats.enqueued.Add(1)
+	c.countSend(s.msg)
 	c.log(o, c) // publish follows when the log has applied the message
 	a.leave()
 	if len(s.msg.Body) > hugeBody {

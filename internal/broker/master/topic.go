@@ -31,7 +31,6 @@ type topic struct {
 	number       uint64                            // orders the topics by creation
 	durables     atomic.Int64                      // durableCount plus one; 0 before its first call
 	declared     atomic.Bool                       // the configuration or an operator has created it, so it is not evicted
-	byOperator   atomic.Bool                       // an operator has created it in this term
 	retroactive  atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
 	subscribers  atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
 	standby      []*source                         // see alreadyForwarded; guarded by the registry's lock

@@ -405,7 +405,7 @@ func (t *transaction) applyCommit(g *txWork, res store.Result) (missed error) {
 	n := 0
 	for i := range g.sends {
 		s := &g.sends[i]
-		t.c.stats.enqueued.Add(1)
+		t.c.countSend(s.msg)
 		var out *store.Outcome
 		if s.logged() {
 			out = &res.Ops[n]

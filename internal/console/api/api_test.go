@@ -159,7 +159,7 @@ func TestOddNames(t *testing.T) {
 	}
 	for _, d := range l.Items {
 		path := "/queues/" + url.PathEscape(d.Name)
-		for _, look := range []string{"", "/why", "/messages", "/consumers"} {
+		for _, look := range []string{"", "/why", "/messages", "/consumers", "/producers"} {
 			u.want(200, "GET", path+look, "")
 		}
 		u.want(200, "POST", path+"/purge", "")

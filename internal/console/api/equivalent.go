@@ -57,6 +57,8 @@ var equivalents = map[string]Equivalent{
 	"GET /connections":                    {Page: "connections.jsp"},
 	"GET /consumers":                      {Page: "queueConsumers.jsp"},
 	"GET /queues/{name}/consumers":        {Page: "queueConsumers.jsp"},
+	"GET /queues/{name}/producers":        {Page: "queueProducers.jsp"},
+	"GET /topics/{name}/producers":        {Page: "topicProducers.jsp"},
 	"GET /scheduled":                      {Page: "scheduled.jsp"},
 	"GET /bridges":                        {Page: "network.jsp"},
 	"GET /messages":                       {Page: "browse.jsp"},

@@ -101,7 +101,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
 	routes = withPreviews(routes)
 }
 
@@ -148,7 +148,7 @@ func (c *call) list(k message.Kind) (any, error) {
 		return nil, err
 	}
 	all, total, err := c.s.Destinations(s, k)
-	l := pageOf(all, total, destinationOf)
+	l := pageOf(all, total, c.destinationWithSenders)
 	if c.FormValue("oldest") == "true" {
 		c.addOldest(all, l.Items)
 	}
@@ -178,16 +178,25 @@ func (c *call) create(k message.Kind) (any, error) {
 
 func deleteDestination(c *call) (any, error) { return nil, c.s.Delete(c.Context(), c.destination()) }
 
-func showDestination(c *call) (any, error) {
+// existing returns the statistics of the destination in the path.
+func (c *call) existing() (master.DestinationStats, error) {
 	b, err := c.broker()
 	if err != nil {
-		return nil, err
+		return master.DestinationStats{}, err
 	}
 	d, exists := b.Destination(c.destination())
 	if !exists {
-		return nil, fmt.Errorf("%w: there is no %s", model.ErrMissing, c.destination())
+		return d, fmt.Errorf("%w: there is no %s", model.ErrMissing, c.destination())
 	}
-	o := destinationOf(&d)
+	return d, nil
+}
+
+func showDestination(c *call) (any, error) {
+	d, err := c.existing()
+	if err != nil {
+		return nil, err
+	}
+	o := c.destinationWithSenders(&d)
 	o.Oldest = messagejson.Time(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
 	return o, nil
 }
