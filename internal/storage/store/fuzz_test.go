@@ -154,3 +154,19 @@ func FuzzRecords(f *testing.F) {
 		}
 	})
 }
+
+// FuzzRemark decodes arbitrary notes. The decoded texts must be parts of the input.
+func FuzzRemark(f *testing.F) {
+	client := (&Client{Connection: "ID:1", User: "ann", Remote: "10.0.0.1:1"}).append(nil)
+	f.Add(appendNoteText(appendNoteText([]byte{1, ReasonConsumed, noteClient | noteCause, 7}, string(client)), "cause"))
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		var m Remark
+		m.decode(payload)
+		c := DecodeClient(m.Client)
+		for _, text := range []string{string(m.Cause), c.Connection, c.ClientID, c.User, c.Protocol, c.Remote} {
+			if !bytes.Contains(payload, []byte(text)) {
+				t.Fatalf("the note has no %q", text)
+			}
+		}
+	})
+}

@@ -126,3 +126,31 @@ func checkAppendAndReopen(t *testing.T, fs vfs.FS, l *Log) {
 		t.Fatalf("state %s became %s", st, l.State())
 	}
 }
+
+// FuzzLentSegment overwrites a part of a lent segment. Each entry must then be intact, or be refused.
+func FuzzLentSegment(f *testing.F) {
+	fs, entries := vfs.NewMem(), makeEntries(1, 6, 1, 0)
+	l := open(f, fs, Options{FillAhead: 64})
+	must(f, l.Append(&State{Term: 1, Commit: 6}, entries))
+	must(f, l.Close())
+	intact := segmentFiles(f, fs)[segmentName(1)]
+	f.Add(uint16(0), []byte{})
+	f.Add(uint16(headerLen+recordHead), []byte{0xff, kindEntry})
+	f.Fuzz(func(t *testing.T, at uint16, damage []byte) {
+		b := bytes.Clone(intact)
+		copy(b[int(at)%len(b):], damage)
+		isIntact := bytes.Equal(b, intact)
+		s, err := OpenLent(newDisk(t, map[string][]byte{LentName(1): b}), "wal", 1)
+		if err != nil && !isIntact {
+			return
+		}
+		must(t, err)
+		defer s.Close()
+		for _, e := range entries {
+			data, err := s.Entry(e.Index)
+			if refused := err != nil && !isIntact; !refused && (err != nil || !bytes.Equal(data, e.Data)) {
+				t.Fatalf("entry %d is %q: %v", e.Index, data, err)
+			}
+		}
+	})
+}
