@@ -65,7 +65,7 @@ func TestReplayThroughFaults(t *testing.T) {
 	x.expect(again, 6*tenth, 9*tenth)
 	err := command.Wait()
 	t.Logf("the repeated command:\n%s", output)
-	if text := output.String(); err != nil || !strings.Contains(text, "unfinished replay") || !strings.HasSuffix(text, "\n"+strconv.Itoa(8*tenth)+" sent to queue://again\n") {
+	if text := output.String(); err != nil || !strings.Contains(text, "unfinished replay") || !strings.Contains(text, "\n"+strconv.Itoa(8*tenth)+" sent to queue://again\n") {
 		t.Errorf("it has ended with %v", err)
 	}
 	wantEmptyQueues(ctx, t, c)

@@ -100,7 +100,7 @@ func TestTraceIDs(t *testing.T) {
 	// The id that `message list` shows also selects the message for removal, and `message trace`
 	// then reports that an operator removed the message.
 	x.sendAMQP("removed", "order/17")
-	if out, err := quorate(ctx, "message", "remove", "removed", "--id", "ID:order/17", "--data", n.Dir); err != nil || out != "1 processed\n" {
+	if out, err := quorate(ctx, "message", "remove", "removed", "--id", "ID:order/17", "--data", n.Dir); err != nil || !strings.HasPrefix(out, "removed 1 message from removed\n") {
 		t.Fatalf("message remove: %v: %s", err, out)
 	}
 	if out, err := quorate(ctx, "message", "trace", "order/17", "--data", n.Dir); err != nil || !strings.Contains(out, "removed: An operator") || !strings.Contains(out, "bin entry") {

@@ -15,6 +15,14 @@ import (
 // When this program is run under the name activemq, it replaces ActiveMQ's start script. It then
 // has the same tasks, options and exit statuses as that script.
 
+// A stopResult is the result of stopping a node.
+type stopResult struct {
+	PID      int               `json:"pid,omitempty"`
+	Stopped  bool              `json:"stopped"`
+	Killed   bool              `json:"killed"`
+	Handover *console.Handover `json:"handover,omitempty"`
+}
+
 // unsupportedTasks maps the ActiveMQ tasks that are not implemented to their alternatives.
 var unsupportedTasks = map[string]string{
 	"create":   "copy bin and conf to another directory, and set ACTIVEMQ_BASE",
@@ -34,7 +42,7 @@ func likeActiveMQ(root *cobra.Command) {
 			c.RunE = func(c *cobra.Command, args []string) error {
 				err := run(c, args)
 				if already, ok := errors.AsType[*daemon.RunningError](err); ok {
-					_, err = fmt.Fprintf(c.OutOrStdout(), "INFO: Process with pid '%d' is already running\n", already.PID)
+					return presentf(c, map[string]int{"pid": already.PID}, "INFO: Process with pid '%d' is already running", already.PID)
 				}
 				return err
 			}
@@ -42,7 +50,7 @@ func likeActiveMQ(root *cobra.Command) {
 			c.RunE = func(c *cobra.Command, args []string) error {
 				err := run(c, args)
 				if errors.Is(err, console.ErrNotRunning) {
-					_, err = fmt.Fprintln(c.OutOrStdout(), "ActiveMQ not running")
+					return presentf(c, stopResult{Stopped: true}, "ActiveMQ not running")
 				}
 				return err
 			}
@@ -71,14 +79,15 @@ func killCommand() *cobra.Command {
 		}
 		pid, err := daemon.FindProcess(c.Context(), cfg)
 		if errors.Is(err, console.ErrNotRunning) {
-			_, err = fmt.Fprintln(c.OutOrStdout(), "INFO: not running, nothing to do")
-			return err
+			return presentf(c, stopResult{Stopped: true}, "INFO: not running, nothing to do")
 		}
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "INFO: sending SIGKILL to pid '%d'\n", pid)
-		return platform.Signal(pid, syscall.SIGKILL)
+		err = platform.Signal(pid, syscall.SIGKILL)
+		setResult(c.Context(), stopResult{PID: pid, Stopped: err == nil, Killed: err == nil})
+		return err
 	}
 	return c
 }

@@ -81,13 +81,11 @@ func destinationName(d api.Destination) string { return d.Name }
 // A listing is a command that prints a table or JSON, either once or repeatedly with --watch.
 type listing struct {
 	*sockets
-	json  bool
 	watch time.Duration
 }
 
 func listingOf(c *cobra.Command) *listing {
 	l := &listing{sockets: socketsOf(c)}
-	c.Flags().BoolVar(&l.json, "json", false, "print the result as JSON")
 	periodVar(c.Flags(), &l.watch, "watch", 0, "refresh at this interval until Ctrl-C")
 	c.Flags().Lookup("watch").NoOptDefVal = "2s"
 	return l
@@ -96,13 +94,16 @@ func listingOf(c *cobra.Command) *listing {
 // show calls fetch and prints the result as JSON or as a table. With --watch, only an error of the
 // first call is fatal, so the command keeps running during a failover.
 func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writer) error, err error)) error {
-	out := c.OutOrStdout()
+	out, streams := c.OutOrStdout(), wantsJSON(c.Context()) && l.watch > 0
+	if streams {
+		out = streamOf(c)
+	}
 	for first := true; ; first = false {
 		v, table, err := fetch()
 		if err != nil && first {
 			return err
 		}
-		if l.watch > 0 && bool(paintFor(out)) {
+		if l.watch > 0 && !streams && bool(paintFor(out)) {
 			fmt.Fprint(out, "\x1b[H\x1b[2J")
 		}
 		switch {
@@ -110,10 +111,10 @@ func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writ
 			return nil
 		case err != nil:
 			_, err = fmt.Fprintln(c.ErrOrStderr(), printable(err.Error()))
-		case l.json:
-			err = printJSON(out, v)
+		case streams:
+			err = printJSONLine(out, v)
 		default:
-			err = table(out)
+			err = present(c, v, table)
 		}
 		if err != nil || l.watch <= 0 {
 			return err
@@ -133,10 +134,39 @@ func createCommand(kind string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s"}, nil, map[string]string{"name": name}, nil); err != nil {
+		existed, err := s.lookUp(c.Context(), []string{kind + "s", name}, nil, nil)
+		if err != nil {
 			return err
 		}
-		return printResult(c, "%s://%s exists now", kind, name)
+		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s"}, nil, api.Name{Name: name}, nil); err != nil {
+			return err
+		}
+		result := changeOf(kind, name)
+		if existed {
+			return presentChange(c, result, "%s://%s exists already", kind, name)
+		}
+		result.undoing = undoWith(c, kind+" delete", []string{destinationArg(kind, name)})
+		return presentChange(c, result, "%s://%s exists now", kind, name)
+	}
+	return c
+}
+
+// deleteCommand returns the command that deletes a queue or a topic.
+func deleteCommand(kind, short, long string) *cobra.Command {
+	c := &cobra.Command{Use: "delete NAME", Short: short, Long: long, Args: cobra.ExactArgs(1)}
+	s := reviewOf(c, true)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), kind, args[0])
+		if err != nil {
+			return err
+		}
+		result := changeOf(kind, name)
+		return s.run(c, request{method: http.MethodDelete, path: []string{kind + "s", name}}, result, func() string {
+			if result.isEmpty() { // the bin has no entry
+				result.undoing = undoWith(c, kind+" create", []string{destinationArg(kind, name)})
+			}
+			return fmt.Sprintf("deleted %s://%s with %s", kind, name, result.messages())
+		})
 	}
 	return c
 }

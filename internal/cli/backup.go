@@ -20,7 +20,44 @@ import (
 	"github.com/quorate/quorate/internal/cluster/recovery"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
+
+// A backupResult describes one backup for --json.
+type backupResult struct {
+	Name      string         `json:"name"`
+	Broker    string         `json:"broker"`
+	Node      string         `json:"node"`
+	Position  wal.Index      `json:"position"`
+	Time      time.Time      `json:"time"`
+	Holds     *store.Summary `json:"holds,omitempty"`
+	LogEnd    wal.Index      `json:"logEnd,omitempty"` // the last entry that a restore can reach
+	LogTime   time.Time      `json:"logTime,omitzero"`
+	Encrypted bool           `json:"encrypted"`
+}
+
+func backupResultOf(c *backup.Copy) *backupResult {
+	end := c.End()
+	return &backupResult{c.Name, c.Broker, c.Node, c.Position, c.Time, c.Holds, end.Position, end.Time, len(c.Recipients) > 0}
+}
+
+// A madeBackup is the result of "backup".
+type madeBackup struct {
+	*backupResult          // nil if the backup has failed
+	CopiedBytes   int64    `json:"copiedBytes"`
+	ReusedBytes   int64    `json:"reusedBytes"`
+	Gap           bool     `json:"gap"` // no time between the previous backup and this one can be restored
+	Deleted       []string `json:"deleted"`
+}
+
+// A checkedBackup is an item of the result of "backup check".
+type checkedBackup struct {
+	*backupResult
+	Intact  bool   `json:"intact"`
+	Problem string `json:"problem,omitempty"`
+	Digest  string `json:"digest,omitempty"`
+}
 
 // A backupRun holds the flags and the state of one run of backup or export.
 type backupRun struct {
@@ -31,6 +68,7 @@ type backupRun struct {
 	logOnly    bool
 	recipients []string
 	archive    string // for export: the file that receives the archive
+	result     madeBackup
 	storeDir   string // store directory of the source node
 }
 
@@ -68,6 +106,9 @@ a backup only if a later one is intact.`,
 	c.Flags().BoolVar(&o.logOnly, "log", false, "only append new log entries to the latest backup in DIR, for point-in-time restore")
 	c.Flags().StringArrayVar(&o.recipients, "recipient", nil, "encrypt to this age public `key`, or to the keys in this file; can be repeated")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if args[0] == "-" && wantsJSON(c.Context()) {
+			return usagef("the archive needs standard output: omit --json, or use quorate export --file FILE")
+		}
 		ctx, stop := interruptible(c.Context())
 		defer stop()
 		if !o.logOnly { // a starved archive would fall behind the node's logLimit, and get a gap
@@ -108,6 +149,7 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 		}
 		made, err := backup.Stream(ctx, from, c.OutOrStdout(), opts)
 		if err == nil {
+			setResult(ctx, backupResult{Name: o.archive, Broker: made.Broker, Node: made.Node, Position: made.Position, Time: made.Time, Holds: made.Holds, Encrypted: len(keys) > 0})
 			fmt.Fprintf(c.ErrOrStderr(), "backed up the state at log entry %d\n", made.Position)
 		}
 		if err == nil && !made.Verified {
@@ -126,10 +168,13 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 	}
 	opts.Keep, opts.Shared = o.keep, platform.SameDisk(to, o.storeDir)
 	made, err := r.Make(ctx, from, opts)
-	printRemoved(c.OutOrStdout(), made.Gone)
+	o.result = madeBackup{CopiedBytes: made.Sent, ReusedBytes: made.Linked, Gap: made.Gap, Deleted: []string{}}
+	setResult(ctx, &o.result)
+	o.noteRemoved(c.OutOrStdout(), made.Gone)
 	if err != nil {
 		return err
 	}
+	o.result.backupResult = backupResultOf(made.Copy)
 	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // the error is ignored, because "backup check" reports damaged backups
 		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s contains backups of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
 	}
@@ -173,7 +218,7 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, dir stri
 		return nil
 	}
 	removed, err := r.Prune(o.keep)
-	if printRemoved(out, removed); err != nil {
+	if o.noteRemoved(out, removed); err != nil {
 		return err
 	}
 	all, _ := backup.Copies(vfs.Default, dir) // "backup check" reports damaged backups
@@ -183,7 +228,8 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, dir stri
 	return nil
 }
 
-func printRemoved(out io.Writer, copies []string) {
+func (o *backupRun) noteRemoved(out io.Writer, copies []string) {
+	o.result.Deleted = append(o.result.Deleted, copies...)
 	for _, name := range copies {
 		fmt.Fprintf(out, "deleted the old backup %s\n", name)
 	}
@@ -205,6 +251,7 @@ func (o *backupRun) archiveLog(ctx context.Context, out io.Writer, r *backup.Rep
 	if gap {
 		return fmt.Errorf("the node no longer has the log entries that follow %s: make a new backup without --log", newest.Name)
 	}
+	setResult(ctx, backupResultOf(newest))
 	end := newest.End()
 	_, err = fmt.Fprintf(out, "%s now extends to log entry %d, %s\n", newest.Name, end.Position, formatTime(end.Time))
 	return err
@@ -347,9 +394,13 @@ at the same entry.`,
 		}
 		out := c.OutOrStdout()
 		errs := []error{err}
-		for _, b := range all {
+		checked := make([]checkedBackup, len(all))
+		setResult(c.Context(), checked)
+		for i, b := range all {
 			b.Identities = keys
-			if err := b.Check(c.Context(), vfs.Default, prefixWriter{out, b.Name + ": "}); err != nil {
+			err := b.Check(c.Context(), vfs.Default, prefixWriter{out, b.Name + ": "})
+			checked[i] = checkedBackup{backupResult: backupResultOf(b), Intact: err == nil, Problem: errorText(err)}
+			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", b.Name, err))
 				continue
 			}
@@ -358,13 +409,13 @@ at the same entry.`,
 		if err := errors.Join(errs...); err != nil || !*digest {
 			return err
 		}
-		return printBackupDigest(c.Context(), out, all[len(all)-1], args[0])
+		return checked[len(all)-1].printDigest(c.Context(), out, all[len(all)-1], args[0])
 	}
 	return c
 }
 
-// printBackupDigest assembles a backup below dir, and prints the digest of its contents.
-func printBackupDigest(ctx context.Context, out io.Writer, b *backup.Copy, dir string) (err error) {
+// printDigest assembles a backup below dir, and prints the digest of its contents.
+func (c *checkedBackup) printDigest(ctx context.Context, out io.Writer, b *backup.Copy, dir string) (err error) {
 	if len(b.Recipients) > 0 { // decrypted messages must not reach the disk of the backups
 		if dir, err = os.MkdirTemp("", "quorate-"); err != nil {
 			return err
@@ -378,7 +429,8 @@ func printBackupDigest(ctx context.Context, out io.Writer, b *backup.Copy, dir s
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "%s: at entry %d: %x\n", b.Name, at, sum)
+	c.Digest = fmt.Sprintf("%x", sum)
+	_, err = fmt.Fprintf(out, "%s: at entry %d: %s\n", b.Name, at, c.Digest)
 	return err
 }
 

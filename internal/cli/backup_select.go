@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/cluster/recovery"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/security/protection"
-	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // brokersOf returns the distinct broker names of the backups. A backup of a stopped node has no
@@ -76,18 +75,19 @@ func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 	}
 }
 
-// describeRestored returns the message counts and the last entry of the store that was restored from a backup. It
+// describe returns the message counts and the last entry of the store that was restored from a backup. It
 // replays the log on a clone of the store.
-func describeRestored(from *backup.Copy, dir string, at wal.Index) (contents string, end replica.Landmark) {
-	s, err := recovery.OpenState(recovery.Disk, dir, at)
+func (r *restoredStore) describe(from *backup.Copy) (contents string, end replica.Landmark) {
+	s, err := recovery.OpenState(recovery.Disk, r.Store, r.Position)
 	if err == nil {
 		defer s.Discard()
-		end, err = replica.LandmarkAt(s.Log, from.History, at), s.Failed()
+		end, err = replica.LandmarkAt(s.Log, from.History, r.Position), s.Failed()
 	}
 	if err != nil {
 		return fmt.Sprintf("the number of messages is unknown: %v", err), end
 	}
 	u := s.Usage()
+	r.Messages = new(u.Messages)
 	contents = fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs)
 	if required := protection.In(protection.Required, s.Record); len(required) > 0 {
 		contents += "\nthe restored cluster " + required.Requirement()

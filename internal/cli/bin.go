@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,17 +35,21 @@ func binListCommand() *cobra.Command {
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, d := range all {
-					from := d.Destination
-					if d.Subscription != "" {
-						from += fmt.Sprintf(" (%s of %s)", d.Subscription, d.Client)
-					}
-					rows = append(rows, []string{d.ID, from, d.How, d.At.Local().Format(time.DateTime), cmp.Or(d.User, "-"), count(d.Messages), size(int64(d.Bytes)), time.Until(d.Until).Round(time.Minute).String()})
+					rows = append(rows, []string{d.ID, originOf(d), d.How, d.At.Local().Format(time.DateTime), cmp.Or(d.User, "-"), count(d.Messages), size(int64(d.Bytes)), time.Until(d.Until).Round(time.Minute).String()})
 				}
 				return printTable(out, []string{"ID", "DESTINATION", "OPERATION", "TIME", "USER", "MESSAGES", "SIZE", "EXPIRES IN"}, rows, nil)
 			}, err
 		})
 	}
 	return c
+}
+
+// originOf names the queue, topic or subscription of a bin entry.
+func originOf(d api.Discard) string {
+	if d.Subscription != "" {
+		return fmt.Sprintf("%s (%s of %s)", d.Destination, d.Subscription, d.Client)
+	}
+	return d.Destination
 }
 
 func binRestoreCommand() *cobra.Command {
@@ -57,9 +62,17 @@ repeated and creates no duplicates. A restored scheduled message gets a new job 
 	s := reviewOf(c, false)
 	c.Flags().BoolVar(&s.force, "force", false, "also restore expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		var done api.Change
-		return s.run(c, http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done, func() error {
-			return printResult(c, "restored %d messages", done.Done)
+		entries, err := listAll(c.Context(), s.sockets, "bin", nil, func(d api.Discard) string { return d.ID })
+		if err != nil {
+			return err
+		}
+		result, place := &change{ID: args[0]}, "their destination"
+		if i := slices.IndexFunc(entries, func(d api.Discard) bool { return d.ID == args[0] }); i >= 0 {
+			result.To, result.Client, result.Subscription, place = entries[i].Destination, entries[i].Client, entries[i].Subscription, originOf(entries[i])
+		}
+		return s.run(c, request{method: http.MethodPost, path: []string{"bin", args[0], "restore"}}, result, func() string {
+			result.Permanent = !result.isEmpty()
+			return fmt.Sprintf("restored %s to %s", result.messages(), place)
 		})
 	}
 	return c
@@ -74,8 +87,9 @@ prints the new number of messages.`,
 	}
 	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return s.run(c, http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil, func() error {
-			return printResult(c, "permanently deleted %s", args[0])
+		result := &change{ID: args[0], undoing: permanent}
+		return s.run(c, request{method: http.MethodDelete, path: []string{"bin", args[0]}}, result, func() string {
+			return fmt.Sprintf("permanently deleted %s with %s", args[0], result.messages())
 		})
 	}
 	return c

@@ -7,6 +7,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,10 +42,28 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.InitDefaultCompletionCmd(args...)
+	addShellCommands(root, args)
 	rejectUnknownCommands(root)
 	checkUsage(root, args)
-	err := root.ExecuteContext(ctx)
+	out := &output{stdout: stdout}
+	err := root.ExecuteContext(context.WithValue(ctx, outputKey{}, out))
+	unprinted := out.finish(args, err)
+	return exitStatus(cmp.Or(err, unprinted), stderr)
+}
+
+// addShellCommands adds cobra's commands for help and for completion.
+func addShellCommands(root *cobra.Command, args []string) {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd(args...)
+	for _, c := range root.Commands() {
+		if c.Name() == "help" || c.Name() == "completion" {
+			withoutJSON(c, "it prints a text for a person or a shell")
+		}
+	}
+}
+
+// exitStatus prints the error of a command, and returns the exit status.
+func exitStatus(err error, stderr io.Writer) int {
 	code, exited := errors.AsType[exit](err)
 	_, misused := errors.AsType[usageError](err)
 	_, refused := errors.AsType[*config.RefusedError](err)
@@ -56,7 +75,7 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	case isClosedOutput(err):
 		return int(exitClosedOutput)
 	case errors.Is(err, context.Canceled):
-		fmt.Fprintln(stderr, "quorate: "+printable(strings.NewReplacer(context.Canceled.Error(), "interrupted", "\n", "; ").Replace(err.Error())))
+		fmt.Fprintln(stderr, "quorate: "+printable(describeInterruption(err)))
 		return int(exitInterrupted)
 	case refused:
 		fmt.Fprintf(stderr, "%v\nquorate: a node cannot start with this configuration\n", err)
@@ -99,6 +118,7 @@ func rejectUnknownCommands(c *cobra.Command) {
 		return
 	}
 	c.SuggestionsMinimumDistance = 2
+	c.Annotations = map[string]string{textOnly: "name one of its commands"}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return c.Help()
@@ -128,6 +148,7 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 		SilenceUsage:  true,
 		Version:       Version,
 	}
+	addJSONFlag(root)
 	root.SetVersionTemplate("quorate {{.Version}}\n")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return usageError{fmt.Errorf("%w%s; see %s --help", err, explainUnknownURL(c, err), c.CommandPath())}
@@ -145,11 +166,13 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 			root.AddCommand(c)
 		}
 	}
-	add("node", startCommand(), stopCommand(), restartCommand(), statusCommand(), consoleCommand(world))
-	add("cluster", demoCommand(), clusterCommand(), siteCommand(), drillCommand())
+	add("node", startCommand(), stopCommand(), restartCommand(), statusCommand(), withoutJSON(consoleCommand(world), "for a log in JSON, use --log-format=json"))
+	add("cluster", withoutJSON(demoCommand(), "it shows the logs of its nodes"), clusterCommand(), siteCommand(), drillCommand())
 	add("message", producerCommand(), consumerCommand(), queueCommand(), topicCommand(), messageCommand(), binCommand(), subscriptionCommand(), connectionCommand(), jobCommand(), transactionCommand(), migrateCommand(), importCommand())
 	add("file", backupCommand(), hintingImport(restoreCommand()), configCommand(), explainCommand(), hintingImport(storeCommand()), passwordCommand(), encryptCommand(), decryptCommand())
-	root.AddCommand(activeMQTaskCommands()...)
+	for _, task := range activeMQTaskCommands() {
+		root.AddCommand(withoutJSON(task, "it has ActiveMQ's options and output"))
+	}
 	root.AddCommand(exportCommand())
 	root.AddCommand(versionCommand())
 	rejectUnknownCommands(root)
@@ -165,8 +188,8 @@ func versionCommand() *cobra.Command {
 		Short: "Print the version",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintf(c.OutOrStdout(), "quorate %s (%s, %s/%s)\n", Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-			return err
+			v := map[string]string{"version": Version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH}
+			return presentf(c, v, "quorate %s (%s, %s/%s)", Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 		},
 	}
 }

@@ -63,17 +63,22 @@ whose loss it cannot count.`,
 			if err := undoDrain(ctx, responders[0], member); err != nil {
 				return err
 			}
-			return printResult(c, "%s accepts clients", member)
+			return presentChange(c, change{Node: member, undoing: undoWith(c, "cluster drain", []string{member})}, "%s accepts clients", member)
 		}
 		i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0)
 		before := ownStatus(ctx, responders[i], member, answers[i])
 		before.Term, before.Master = answers[i].Term, answers[i].Master // a stalled member answers only after its failover
-		result, err := drainNode(ctx, responders[i], member, &before)
+		result := &drainResult{change: change{Node: member}}
+		text, err := result.drain(ctx, responders[i], &before)
+		if result.Drained {
+			result.undoing = undoWith(c, "cluster drain --undo", []string{member})
+			setResult(ctx, result)
+		}
 		printDrainWarnings(ctx, c.OutOrStdout(), responders[i], member, err == nil)
 		if err != nil {
 			return err
 		}
-		return printResult(c, "%s", result)
+		return presentChange(c, result, "%s", text)
 	}
 	return c
 }
@@ -88,8 +93,16 @@ func ownStatus(ctx context.Context, node *console.Client, member string, known c
 	return st
 }
 
-// drainNode drains a member, and fails if that discards messages. before is the status before the request.
-func drainNode(ctx context.Context, node *console.Client, member string, before *console.Status) (result string, err error) {
+// A drainResult is the result of "cluster drain".
+type drainResult struct {
+	change
+	Drained   bool  `json:"drained"`
+	Discarded int64 `json:"discarded"` // messages; after an error, there may be more
+}
+
+// drain drains the member r.Node, and fails if that discards messages. before is the status before the request.
+func (r *drainResult) drain(ctx context.Context, node *console.Client, before *console.Status) (text string, err error) {
+	member := r.Node
 	if err := node.Ask(ctx, http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: member}, nil); err != nil {
 		return "", err
 	}
@@ -102,8 +115,10 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 	}
 	lost, h := int64(drainLoss(&st, member)), st.LastTransfer
 	transferred := st.Node == member && h != nil && (before.LastTransfer == nil || !h.At.Equal(before.LastTransfer.At))
+	r.Drained, r.Discarded = true, lost
 	switch {
 	case transferred && h.Discarded >= max(lost, 1): // the transfer accounts for the whole loss
+		r.Discarded = h.Discarded
 		return "", fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
 	case transferred && lost == 0 && h.Unconfirmed != "":
 		return "", fmt.Errorf("%s is drained, but only the log of the next master shows whether it has kept the messages: %s", member, h.Unconfirmed)

@@ -51,18 +51,18 @@ func TestDrainReportsItsLoss(t *testing.T) {
 		return net.Dial("tcp", server.Listener.Addr().String())
 	}}
 	for _, earlier := range []*console.Handover{nil, {At: time.Unix(1, 0)}, loss} {
-		_, err := drainNode(t.Context(), node, "a", &console.Status{LastTransfer: earlier})
+		_, err := (&drainResult{Node: "a"}).drain(t.Context(), node, &console.Status{LastTransfer: earlier})
 		if (err == nil) != (earlier == loss) || err != nil && !strings.Contains(err.Error(), "discarded 20") {
 			t.Errorf("after the transfer %+v: %v", earlier, err)
 		}
 	}
-	if _, err := drainNode(t.Context(), node, "b", new(console.Status)); err == nil || !strings.Contains(err.Error(), "discarded 3") {
+	if _, err := (&drainResult{Node: "b"}).drain(t.Context(), node, new(console.Status)); err == nil || !strings.Contains(err.Error(), "discarded 3") {
 		t.Errorf("through another node: %v", err)
 	}
-	if result, err := drainNode(t.Context(), node, "b", &st); err != nil || !strings.Contains(result, "discarded 3") {
+	if result, err := (&drainResult{Node: "b"}).drain(t.Context(), node, &st); err != nil || !strings.Contains(result, "discarded 3") {
 		t.Errorf("a repeated drain: %q, %v", result, err)
 	}
-	if _, err := drainNode(t.Context(), node, "c", new(console.Status)); err != nil {
+	if _, err := (&drainResult{Node: "c"}).drain(t.Context(), node, new(console.Status)); err != nil {
 		t.Errorf("without a loss: %v", err)
 	}
 	for name, c := range map[string]struct {
@@ -79,7 +79,7 @@ func TestDrainReportsItsLoss(t *testing.T) {
 		"deposed":              {"a", "a", "b", 2, true},
 	} {
 		st.Master, st.Term = c.to, c.term
-		if _, err := drainNode(t.Context(), node, c.member, &console.Status{Master: c.from, Term: 1, LastTransfer: loss}); (err != nil) != c.fails {
+		if _, err := (&drainResult{Node: c.member}).drain(t.Context(), node, &console.Status{Master: c.from, Term: 1, LastTransfer: loss}); (err != nil) != c.fails {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -14,6 +14,7 @@ type transferResult struct {
 	To       string            `json:"to"`
 	Millis   int64             `json:"millis"`
 	Handover *console.Handover `json:"handover"`
+	undoing
 }
 
 func (r transferResult) print(out io.Writer) {

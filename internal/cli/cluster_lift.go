@@ -57,9 +57,26 @@ The requirement returns with --undo, or when all nodes have the setting again af
 		if err := responders[0].Ask(c.Context(), method, path, nil, &st); err != nil {
 			return err
 		}
-		return printResult(c, "the cluster %s", st.Requires.Requirement())
+		result := struct {
+			Requires protection.Set `json:"requires"`
+			undoing
+		}{Requires: append(protection.Set{}, st.Requires...)}
+		if lifted := answers[0].Requires.Without(st.Requires); len(lifted) > 0 {
+			result.undoing = undoWith(c, "cluster lift --undo", onlyOne(lifted))
+		} else if required := st.Requires.Without(answers[0].Requires); len(required) > 0 {
+			result.undoing = undoWith(c, "cluster lift", onlyOne(required))
+		}
+		return presentChange(c, result, "the cluster %s", st.Requires.Requirement())
 	}
 	return c
+}
+
+// onlyOne returns the arguments of "cluster lift" that select s.
+func onlyOne(s protection.Set) []string {
+	if len(s) > 1 {
+		return nil
+	}
+	return []string{string(s[0])}
 }
 
 // requiredLine returns a line about a cluster that requires s, or "" if the cluster requires nothing.

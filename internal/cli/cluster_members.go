@@ -34,11 +34,11 @@ its store directory moved away.`,
 		if err != nil {
 			return err
 		}
-		request := map[string]string{"do": "approve", "node": args[0]}
+		do, opposite := "approve", "cluster approve --withdraw"
 		if *withdraw {
-			request["do"] = "disapprove"
+			do, opposite = "disapprove", "cluster approve"
 		}
-		return changeMembers(c, st, node, request)
+		return changeMembers(c, st, node, map[string]string{"do": do, "node": args[0]}, undoWith(c, opposite, args))
 	}
 	return c
 }
@@ -125,7 +125,7 @@ func membershipCommand(c *cobra.Command, prompt func(console.Status, []string) (
 				return err
 			}
 		}
-		return changeMembers(c, st, node, request(args))
+		return changeMembers(c, st, node, request(args), permanent)
 	}
 	return c
 }
@@ -145,7 +145,7 @@ func (s *sockets) preferMaster(ctx context.Context) (console.Status, *console.Cl
 }
 
 // changeMembers sends a membership request to a node with the status st, and prints the answer.
-func changeMembers(c *cobra.Command, st console.Status, node *console.Client, request map[string]string) error {
+func changeMembers(c *cobra.Command, st console.Status, node *console.Client, request map[string]string, undo undoing) error {
 	path := "/members"
 	if request["do"] != "init" && st.Role == console.Slave {
 		path += "?on=master"
@@ -154,6 +154,9 @@ func changeMembers(c *cobra.Command, st console.Status, node *console.Client, re
 	if err := node.Ask(c.Context(), http.MethodPost, path, request, &answer); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.OutOrStdout(), answer.Done)
-	return nil
+	result := struct {
+		change
+		Note string `json:"note"`
+	}{change{Node: cmp.Or(request["node"], st.Node), undoing: undo}, answer.Done}
+	return presentChange(c, result, "%s", answer.Done)
 }

@@ -36,16 +36,16 @@ alone and adds the other nodes when they start with empty stores. Former members
 with their old stores are rejected.
 
 First make sure that the other disks are really lost, and not just unreachable or unmounted.
-Run the command for one node only. If it is interrupted, run it again.`,
+Run the command for one node only. If it is interrupted, run it again.
+With --json, the command does not ask, and changes nothing unless --yes is given.`,
 	}
 	r := &recoverRun{}
 	s := localSocketsOf(c)
 	addYesFlag(c, &r.yes)
-	c.Flags().BoolVar(&r.json, "json", false, "print the stores and the possible data loss as JSON; changes nothing without --yes")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := interruptible(c.Context())
 		defer stop()
-		r.ctx, r.in, r.out = ctx, c.InOrStdin(), c.OutOrStdout()
+		r.ctx, r.in, r.out, r.json = ctx, c.InOrStdin(), c.OutOrStdout(), wantsJSON(ctx)
 		dirs, err := r.directories(s, args)
 		if err != nil {
 			return err
@@ -61,6 +61,13 @@ type recoverRun struct {
 	in        io.Reader
 	out       io.Writer
 	yes, json bool
+}
+
+// A recoverResult is the result of cluster recover. The report is missing if an earlier run has selected the store.
+type recoverResult struct {
+	*recovery.Report
+	Recovered bool   `json:"recovered"`
+	OldStore  string `json:"oldStore,omitempty"`
 }
 
 // directories returns the store directories that args and --data name, or else the store of the
@@ -94,16 +101,20 @@ func (r *recoverRun) directories(s *sockets, args []string) ([]string, error) {
 }
 
 func (r *recoverRun) run(dirs []string) error {
+	result := new(recoverResult)
+	setResult(r.ctx, result)
 	completed, err := recovery.Resume(recovery.Disk, dirs)
 	if err != nil {
 		return r.explainLock(err)
 	}
 	if completed != "" {
+		result.Recovered = true
 		fmt.Fprintf(r.out, "%s: completed the interrupted recovery\n", completed)
 		return nil
 	}
 	plan, err := recovery.Prepare(recovery.Disk, dirs)
 	if done, ok := errors.AsType[*recovery.DoneError](err); ok {
+		result.Recovered = true
 		fmt.Fprintln(r.out, done)
 		return nil
 	}
@@ -111,7 +122,8 @@ func (r *recoverRun) run(dirs []string) error {
 		return errors.Join(r.explainLock(err), checkNotStandby(dirs...))
 	}
 	defer plan.Close()
-	if err = r.ctx.Err(); err == nil {
+	result.Report = plan.Report
+	if err = r.ctx.Err(); err == nil && !r.json {
 		err = r.printReport(plan.Report)
 	}
 	if err == nil && !r.yes && !r.json {
@@ -120,21 +132,19 @@ func (r *recoverRun) run(dirs []string) error {
 	if err != nil || r.json && !r.yes {
 		return errors.Join(err, plan.Discard())
 	}
-	if !r.json { // first, because a run that completes an interrupted commit no longer knows the value
-		fmt.Fprintf(r.out, "\nTo list the messages that only another store may have, run: quorate store salvage DIR --after %v\n", plan.Report.End)
-	}
+	// This comes first, because a run that completes an interrupted commit no longer knows the value.
+	fmt.Fprintf(r.out, "\nTo list the messages that only another store may have, run: quorate store salvage DIR --after %v\n", plan.Report.End)
 	old, err := plan.Commit()
 	if err != nil {
 		return err
 	}
-	if !r.json {
-		fmt.Fprintf(r.out, `
+	result.Recovered, result.OldStore = true, old
+	fmt.Fprintf(r.out, `
 %s now holds the store of a new cluster. The old store was moved to %s.
 Start this node: it will serve alone after a few seconds. Then move the old stores of the
 other nodes away, if they still exist, and start those nodes. A node on a new disk may ask
 for 'quorate cluster approve'.
 `, plan.Report.Best, old)
-	}
 	return nil
 }
 
@@ -181,9 +191,6 @@ func (r *recoverRun) explainLock(err error) error {
 
 // printReport prints the stores and the data that the recovery may lose.
 func (r *recoverRun) printReport(p *recovery.Report) error {
-	if r.json {
-		return printJSON(r.out, p)
-	}
 	var rows [][]string
 	for _, s := range p.Stores {
 		state := []string{"", s.Trouble, s.Damage, s.IndexDamage}

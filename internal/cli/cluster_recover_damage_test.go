@@ -74,16 +74,13 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 		}
 		dirs = append(dirs, dir)
 	}
-	var out bytes.Buffer
-	if err := (&recoverRun{ctx: t.Context(), out: &out, json: true}).run(dirs); err != nil {
-		t.Fatal(err)
-	}
+	out := must(t, append([]string{"cluster", "recover", "--json"}, dirs...)...)
 	var p recovery.Report
-	if err := json.Unmarshal(out.Bytes(), &p); err != nil {
+	if err := json.Unmarshal([]byte(out), &p); err != nil {
 		t.Fatal(err)
 	}
 	if p.Best != dirs[1] || p.Stores[1].Entry != 19 || p.Stores[2].Entry != 14 {
-		t.Errorf("unexpected report:\n%s", &out)
+		t.Errorf("unexpected report:\n%s", out)
 	}
 }
 

@@ -27,7 +27,6 @@ are equal. Standby sites are not compared.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print the result as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		clients, err := s.clients()
 		if err != nil {
@@ -41,11 +40,7 @@ are equal. Standby sites are not compared.`,
 		if err := responders[0].Ask(c.Context(), http.MethodPost, "/api/v1/cluster/verify", nil, &v); err != nil {
 			return err
 		}
-		if *asJSON {
-			err = printJSON(c.OutOrStdout(), v)
-		} else {
-			err = printVerification(c.OutOrStdout(), &v)
-		}
+		err = present(c, v, func(out io.Writer) error { return printVerification(out, &v) })
 		if v.Result != console.ReplicasEqual {
 			return errors.New(v.String())
 		}

@@ -52,7 +52,7 @@ func connectionEndCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"connections", args[0]}, nil, nil, nil); err != nil {
 			return err
 		}
-		return printResult(c, "closed %s", args[0])
+		return presentChange(c, change{ID: args[0], undoing: permanent}, "closed %s", args[0])
 	}
 	return c
 }

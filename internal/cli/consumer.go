@@ -71,6 +71,8 @@ redelivered flag and are counted as redelivered.
 At ActiveMQ, --durable removes the backlog of an application's subscription
 that has another topic or any selector.
 
+With --print and --json, each message is a line of JSON, and the last line has the counts.
+
 The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl,
 --ackMode CLIENT_ACKNOWLEDGE, --batchSize and --durable true.`,
 		Args: cobra.NoArgs,
@@ -95,7 +97,7 @@ The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl
 		}
 		out := c.OutOrStdout()
 		if r.print { // standard output gets only the bodies, so that it can be redirected to a file
-			r.bodies = &bodyPrinter{out: out, terminal: bool(paintFor(out))}
+			r.bodies = &bodyPrinter{out: streamOf(c), terminal: bool(paintFor(out)), json: wantsJSON(c.Context())}
 			out = c.ErrOrStderr()
 		}
 		if err := r.prepare(out); err != nil {
@@ -136,7 +138,7 @@ func (r *consumer) run(ctx context.Context) error {
 	took := time.Since(began)
 	done()
 	report.Wait()
-	r.summary(took)
+	r.summary(ctx, took)
 	return errors.Join(errs...)
 }
 
@@ -294,7 +296,7 @@ func (r *consumer) take(d *client.Delivery) error {
 	if consumes && d.Kind == client.OmittedBody {
 		return fmt.Errorf("cannot print the message %s, so it stays in its queue: it has no text or bytes body; see 'quorate message list --json', or omit --print", d.Header("message-id"))
 	}
-	return r.bodies.write(d.Body)
+	return r.bodies.print(d)
 }
 
 func (r *consumer) longestGap() time.Duration {
@@ -314,8 +316,10 @@ func (r *consumer) report(ctx context.Context) {
 	})
 }
 
-func (r *consumer) summary(took time.Duration) {
+func (r *consumer) summary(ctx context.Context, took time.Duration) {
 	n := r.received.Load()
+	setResult(ctx, map[string]any{"received": n, "acknowledged": r.acked.Load(), "redelivered": r.redelivered.Load(), "unconfirmed": r.unconfirmed.Load(),
+		"seconds": took.Seconds(), "longestGapMillis": r.longestGap().Milliseconds()})
 	r.println(fmt.Sprintf("%d messages received in %v, %s per second, %d acknowledged, %d redelivered, longest gap %v",
 		n, took.Round(time.Millisecond), rate(n, took), r.acked.Load(), r.redelivered.Load(), r.longestGap()))
 	if n := r.unconfirmed.Load(); n > 0 {

@@ -47,7 +47,6 @@ type drillRun struct {
 	maxGap   time.Duration
 	timeout  time.Duration
 	force    bool
-	asJSON   bool
 	history  string
 
 	endTime atomic.Int64 // expected end of the drill in Unix nanoseconds; 0 if unknown
@@ -93,7 +92,6 @@ unless its variables hold a login. With --url, the score is saved only with --hi
 		drillMaxGap, drillMaxSilentGap))
 	periodVar(f, &d.timeout, "timeout", 2*time.Minute, "time limit for injecting the fault and for service to resume")
 	f.BoolVar(&d.force, "force", false, "run even if a node is down or the drill will interrupt service")
-	f.BoolVar(&d.asJSON, "json", false, "print the score as JSON, and progress to standard error")
 	f.StringVar(&d.history, "history", "", "`file` to append the score to; the default is "+historyName+" in the data directory")
 	c.MarkFlagsMutuallyExclusive("transfer", "restart", "watch", "kill")
 	c.RunE = func(c *cobra.Command, _ []string) error { return d.run(c) }
@@ -116,13 +114,9 @@ func (d *drillRun) run(c *cobra.Command) error {
 	if d.kill != "" && d.file == "" && len(d.data) == 0 {
 		d.data = []string{d.kill}
 	}
-	progress := c.OutOrStdout()
-	if d.asJSON {
-		progress = c.ErrOrStderr()
-	}
 	id := strings.ToLower(rand.Text()[:8])
 	d.destination = "/queue/" + frame.DrillQueues + id
-	if err := d.prepare(progress); err != nil {
+	if err := d.prepare(c.OutOrStdout()); err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
@@ -132,15 +126,11 @@ func (d *drillRun) run(c *cobra.Command) error {
 	if s == nil {
 		return err
 	}
-	if d.asJSON {
-		err = errors.Join(err, printJSON(c.OutOrStdout(), s))
-	} else {
-		d.println("")
-		err = errors.Join(err, printScore(c.OutOrStdout(), s))
-	}
+	d.println("")
+	err = errors.Join(err, present(c, s, func(out io.Writer) error { return printScore(out, s) }))
 	if ctx.Err() != nil {
 		d.println("the drill was interrupted, so its score is not added to the history")
-		return errors.Join(err, exit(130))
+		return errors.Join(err, printedError{"interrupted", exitInterrupted})
 	}
 	if err = errors.Join(err, d.saveScore(s)); err == nil && !s.OK {
 		err = exit(1)

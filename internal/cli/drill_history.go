@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"io"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -29,7 +30,6 @@ after that line to the reconnect delays of the clients.`,
 	s := localSocketsOf(c)
 	file := c.Flags().String("history", "", "`file` with the scores; the default is "+historyName+" in the data directory")
 	limit := c.Flags().Int("count", 20, "maximum number of drills to show; 0 shows all")
-	asJSON := c.Flags().Bool("json", false, "print the scores as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		path, err := s.historyFile(*file)
 		if err != nil {
@@ -43,10 +43,7 @@ after that line to the reconnect delays of the clients.`,
 		if *limit > 0 && len(scores) > *limit {
 			scores, trends = scores[len(scores)-*limit:], trends[len(trends)-*limit:]
 		}
-		if *asJSON {
-			return printJSON(c.OutOrStdout(), scores)
-		}
-		return printHistory(c, scores, trends)
+		return present(c, append([]drill.Score{}, scores...), func(io.Writer) error { return printHistory(c, scores, trends) })
 	}
 	return c
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -66,8 +67,10 @@ func cipherCommand(c *cobra.Command, says string, do func(*jasypt.Cipher, string
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintln(c.OutOrStdout(), says+text)
-		return err
+		return present(c, map[string]string{"text": text}, func(out io.Writer) error {
+			_, err := fmt.Fprintln(out, says+text)
+			return err
+		})
 	}
 	return c
 }

@@ -82,12 +82,3 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 	}
 	return reasons
 }
-
-// failIfSkipped returns exit status 1 if an operation skipped messages. The caller has already
-// printed the counts. printed is the error from printing them, and takes precedence.
-func failIfSkipped(printed error, skipped int) error {
-	if printed == nil && skipped > 0 {
-		return exit(1)
-	}
-	return printed
-}

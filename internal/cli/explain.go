@@ -53,7 +53,6 @@ func explainKind(name string, kind message.Kind) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 	}
 	all := c.Flags().Bool("all", false, "also show the settings that have their default value")
-	asJSON := c.Flags().Bool("json", false, "print all settings as JSON")
 	s := settingsOf(c)
 	nodes := &sockets{remote: remoteOf(c)}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -65,14 +64,13 @@ func explainKind(name string, kind message.Kind) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *asJSON {
-			return printJSON(c.OutOrStdout(), x)
-		}
-		if err := (*explanation)(&x).print(c.OutOrStdout(), *all); err != nil || reasons == nil {
-			return err
-		}
-		fmt.Fprintln(c.OutOrStdout())
-		return printReasons(c.OutOrStdout(), reasons)
+		return present(c, x, func(out io.Writer) error {
+			if err := (*explanation)(&x).print(out, *all); err != nil || reasons == nil {
+				return err
+			}
+			fmt.Fprintln(out)
+			return printReasons(out, reasons)
+		})
 	}
 	return c
 }

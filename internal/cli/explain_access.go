@@ -26,7 +26,6 @@ means an anonymous client.
   quorate explain access ann 'topic://prices.>' --config conf/activemq.xml`,
 		Args: cobra.ExactArgs(2),
 	}
-	asJSON := c.Flags().Bool("json", false, "print the result as JSON")
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, err := message.ParseDestination(args[1])
@@ -50,10 +49,7 @@ means an anonymous client.
 			return err
 		}
 		x.addVirtualTopic(cfg.Access, &cfg.Messaging.Virtual, args[0], d)
-		if *asJSON {
-			return printJSON(c.OutOrStdout(), x)
-		}
-		return x.print(c.OutOrStdout())
+		return present(c, x, x.print)
 	}
 	return c
 }

@@ -63,12 +63,9 @@ LOCK, log and store belong to Quorate. Only these entries belong to ActiveMQ:
 	f.BoolVar(&im.salvage, "salvage", false, "import the readable messages of a damaged store")
 	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup even if a newer copy of the store was imported before, the backlog of a bridge that may lead to the target, and scheduled messages that could miss a recipient")
 	f.BoolVar(&im.doubtful, "doubtful", false, "also import the messages that LevelDB has skipped or KahaDB has dropped, and that may have been consumed")
-	f.BoolVar(&im.asJSON, "json", false, "print the result as JSON, and progress to standard error")
 	f.BoolVarP(&im.from.quiet, "quiet", "q", false, "print no progress")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
-		if im.from.out = c.OutOrStdout(); im.asJSON {
-			im.from.out = c.ErrOrStderr()
-		}
+		im.from.out = c.OutOrStdout()
 		im.from.paint = paintFor(im.from.out)
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
@@ -78,7 +75,7 @@ LOCK, log and store belong to Quorate. Only these entries belong to ActiveMQ:
 		err := im.importFrom(ctx, c.OutOrStdout(), dirs)
 		if err != nil && ctx.Err() != nil {
 			im.from.println("interrupted: run the same command again to continue")
-			return exit(130)
+			return printedError{"interrupted: run the same command again to continue", exitInterrupted}
 		}
 		return err
 	}
@@ -93,7 +90,7 @@ func (im *storeImport) importFrom(ctx context.Context, out io.Writer, dirs []str
 	}
 	defer source.Close()
 	r := newImportReport(source, began)
-	if !im.asJSON {
+	if setResult(ctx, r); !wantsJSON(ctx) {
 		if err := r.printSource(out); err != nil {
 			return err
 		}
@@ -112,7 +109,7 @@ func (im *storeImport) importFrom(ctx context.Context, out io.Writer, dirs []str
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return r.finish(out, im.dryRun, im.asJSON)
+	return r.finish(ctx, out, im.dryRun)
 }
 
 // during prints progress every second while work runs.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -27,6 +28,7 @@ type importReport struct {
 	Seconds  float64             `json:"seconds"`
 	Complete bool                `json:"complete"` // for a dry run, this means that the stores are intact
 	Error    string              `json:"error,omitempty"`
+	Salvaged []salvagedMessage   `json:"items,omitempty"` // only for store salvage
 
 	began    time.Time
 	contents string
@@ -150,10 +152,9 @@ func (r *importReport) conclude(dryRun bool) {
 }
 
 // finish prints the result, and returns an error unless it is complete.
-func (r *importReport) finish(out io.Writer, dryRun, asJSON bool) (err error) {
-	if r.conclude(dryRun); asJSON {
-		err = printJSON(out, r)
-	} else if len(r.Places) > 0 || r.Complete {
+func (r *importReport) finish(ctx context.Context, out io.Writer, dryRun bool) (err error) {
+	r.conclude(dryRun)
+	if hasText := len(r.Places) > 0 || r.Complete; hasText && !wantsJSON(ctx) {
 		err = r.printPlaces(out, dryRun)
 	}
 	if !r.Complete {

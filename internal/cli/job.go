@@ -82,8 +82,8 @@ func jobRemoveCommand() *cobra.Command {
 	c := &cobra.Command{Use: "remove JOB", Short: "Remove a scheduled message", Args: cobra.ExactArgs(1)}
 	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return s.run(c, http.MethodDelete, []string{"scheduled", args[0]}, nil, nil, nil, func() error {
-			return printResult(c, "removed %s", args[0])
+		return s.run(c, request{method: http.MethodDelete, path: []string{"scheduled", args[0]}}, &change{ID: args[0]}, func() string {
+			return "removed " + args[0]
 		})
 	}
 	return c
@@ -102,10 +102,18 @@ func jobMoveCommand() *cobra.Command {
 		if err != nil {
 			return usageError{err}
 		}
-		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, nil); err != nil {
+		result := struct {
+			change
+			At       time.Time `json:"at"`
+			Previous time.Time `json:"previous,omitzero"`
+		}{ID: args[0], At: at}
+		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, &result); err != nil {
 			return err
 		}
-		return printResult(c, "moved %s to %s", args[0], at.Format(time.RFC3339))
+		if !result.Previous.IsZero() { // a master of an earlier version omits it
+			result.undoing = undoWith(c, "job move", []string{args[0], result.Previous.Format(time.RFC3339Nano)})
+		}
+		return presentChange(c, result, "moved %s to %s", args[0], at.Format(time.RFC3339))
 	}
 	return c
 }

@@ -59,24 +59,24 @@ func TestQueueCommands(t *testing.T) {
 		t.Errorf("a retry of a message that has not failed: exit status %d: %s", code, errs)
 	}
 	for _, c := range []struct{ args, want string }{
-		{"queue pause queue://orders.us", "paused orders.us\n"},
+		{"queue pause queue://orders.us", "paused orders.us, which has 1 pending message\n"},
 		{"queue list orders.*", `DESTINATION        PENDING  SIZE   CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD-LETTERED  
 queue://orders.eu  3        SIZE1  0          3         0         0        0              
 queue://orders.us  1        SIZE2  0          1         0         0        0              paused
 `},
 		{"queue list orders.*.x", "DESTINATION  PENDING  SIZE  CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD-LETTERED  \n"},
-		{"queue resume orders.us", "resumed orders.us\n"},
+		{"queue resume orders.us", "resumed orders.us, which has 1 pending message\n"},
 		{"queue groups orders.us", "GROUP  CONSUMER  IN FLIGHT  WAITING\n"},
 		{"queue drop-group orders.us g", "released 0 groups of orders.us from their consumers\n"},
 		{"queue selectors orders.us", "SELECTOR\n"},
 		{"queue drop-selector orders.us", "deleted 0 cached selectors of orders.us\n"},
-		{"queue purge orders.eu", "purged orders.eu\n"},
+		{"queue purge orders.eu", "purged orders.eu: 3 messages\n"},
 		{"queue retry orders.eu", "moved 0 messages from orders.eu back to their original destinations\n"},
-		{"queue delete orders.us", "deleted orders.us\n"},
+		{"queue delete orders.us", "deleted queue://orders.us with 1 message\n"},
 		{"message list orders.eu", "MESSAGE  SENT  SIZE  FAILED DELIVERIES  CONSUMER  BODY\n"},
 		{"transaction list", "TRANSACTION  AGE  SENDS  REMOVES  STATE\n"},
 	} {
-		out := run(strings.Fields(c.args)...)
+		out := withoutUndo(run(strings.Fields(c.args)...))
 		for i, name := range []string{"orders.eu", "orders.us"} { // the sizes include the headers
 			d, _ := st.Broker.Destination(message.Destination{Kind: message.Queue, Name: name})
 			old := "SIZE" + string(rune('1'+i))
@@ -91,7 +91,7 @@ queue://orders.us  1        SIZE2  0          1         0         0        0    
 		t.Fatalf("in the bin: %+v, %v", all, err)
 	}
 	for _, d := range all {
-		if out, want := run("bin", "restore", d.ID), fmt.Sprintf("restored %d messages\n", map[string]int{"deleted": 1, "purged": 3}[d.How]); out != want {
+		if out, want := withoutUndo(run("bin", "restore", d.ID)), fmt.Sprintf("restored %s to %s\n", map[string]string{"deleted": "1 message", "purged": "3 messages"}[d.How], d.Destination); out != want {
 			t.Errorf("%+v: %q, want %q", d, out, want)
 		}
 	}
@@ -127,7 +127,7 @@ func TestDotNames(t *testing.T) {
 	st, run := startMaster(t)
 	for _, queue := range []string{".", ".."} {
 		st.Send(t, queue, "hello")
-		if out := run("queue", "purge", queue); out != "purged "+queue+"\n" {
+		if out := run("queue", "purge", queue); withoutUndo(out) != "purged "+queue+": 1 message\n" {
 			t.Error(out)
 		}
 		if d, _ := st.Broker.Destination(message.Destination{Kind: message.Queue, Name: queue}); d.Pending != 0 {
@@ -187,7 +187,7 @@ func TestJobCommands(t *testing.T) {
 	if out := run("job", "list", "--count", "1"); !strings.Contains(out, "2096-12-2") || !strings.Contains(out, "queue://q") {
 		t.Error(out)
 	}
-	if out := run("job", "remove", id); out != "removed "+id+"\n" {
+	if out := run("job", "remove", id); withoutUndo(out) != "removed "+id+"\n" {
 		t.Error(out)
 	}
 	if out := run("job", "list"); strings.Count(out, "\n") != 1 {
@@ -209,10 +209,10 @@ func TestTransactionCommands(t *testing.T) {
 		b.Prepare(store.Xid{Format: 1, Global: name, Branch: "x"}, time.Now().Add(-2*time.Hour).UnixMilli())
 		propose(t, st, &b)
 	}
-	if out := run("transaction", "commit", "1:61:78"); out != "committed 1:61:78\n" {
+	if out := run("transaction", "commit", "1:61:78"); out != "committed 1:61:78, which had sent 0 messages and consumed 0\nthis cannot be undone\n" {
 		t.Error(out)
 	}
-	if out := run("transaction", "rollback", "1:62:78"); out != "rolled back 1:62:78\n" {
+	if out := run("transaction", "rollback", "1:62:78"); !strings.HasPrefix(out, "rolled back 1:62:78, ") {
 		t.Error(out)
 	}
 	if out := run("transaction", "list"); !strings.Contains(out, "committed by an operator") || !strings.Contains(out, "rolled back by an operator") {
@@ -255,7 +255,7 @@ func TestNoOtherTarget(t *testing.T) {
 		t.Errorf("a pattern with a prefix that no queue has: %s", out)
 	}
 	for arg, name := range map[string]string{"queue:///queue/orders": "/queue/orders", "queue:orders": "orders"} {
-		if out := run("queue", "purge", arg); out != "purged "+name+"\n" {
+		if out := run("queue", "purge", arg); !strings.HasPrefix(out, "purged "+name+": ") {
 			t.Errorf("%s: %s", arg, out)
 		}
 	}

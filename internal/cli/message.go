@@ -64,7 +64,7 @@ func listMessages(c *cobra.Command, table func(io.Writer, []api.Message) error, 
 	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		query := filter()
-		if l.json {
+		if wantsJSON(c.Context()) {
 			query.Set("whole", "true")
 		}
 		path, err := route(args, query)
@@ -190,13 +190,24 @@ func messageOperation(do, short string) *cobra.Command {
 			}
 			sel.To = kind + "://" + to
 		}
-		var done api.Change
-		return s.run(c, http.MethodPost, []string{"queues", name, do}, nil, sel, &done, func() error {
-			if sel.ID != "" && done == (api.Change{}) {
-				return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
+		result := &change{Queue: name, ID: sel.ID, To: sel.To}
+		err = s.run(c, request{method: http.MethodPost, path: []string{"queues", name, do}, body: sel}, result, func() string {
+			switch do {
+			case "move":
+				result.undoing = s.undoArrival(c, sel.To, sel, result.Done, name)
+				return fmt.Sprintf("moved %s from %s to %s", result.messages(), name, sel.To)
+			case "copy":
+				result.undoing = s.undoArrival(c, sel.To, sel, result.Done, "")
+				return fmt.Sprintf("copied %s from %s to %s", result.messages(), name, sel.To)
+			case "retry":
+				return result.describeRetry()
 			}
-			return printResult(c, "%d processed", done.Done)
+			return fmt.Sprintf("removed %s from %s", result.messages(), name)
 		})
+		if err == nil && sel.ID != "" && result.isEmpty() {
+			return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
+		}
+		return err
 	}
 	return c
 }

@@ -65,7 +65,7 @@ func (s *sockets) export(c *cobra.Command, path []string, query url.Values, most
 	if err := s.reachable(c.Context()); err != nil {
 		return err
 	}
-	out, exported := bufio.NewWriterSize(c.OutOrStdout(), 64<<10), 0
+	out, exported := bufio.NewWriterSize(streamOf(c), 64<<10), 0
 	var omitted api.Messages
 	query.Set("whole", "true")
 	for more := true; more; {

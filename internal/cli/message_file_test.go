@@ -42,7 +42,7 @@ func TestExportEditAndSend(t *testing.T) {
 	}
 	want := strings.Replace(run("message", "export", "a"), "12,50", "12.50", 1)
 	for queue, file := range map[string]string{"lines": want, "array": strings.Replace(run("message", "list", "a", "--json", "--count", "0"), "12,50", "12.50", 1)} {
-		if out := run("message", "send", queue, "--file", fileWith(t, file)); out != "1002 sent to queue://"+queue+"\n" {
+		if out := run("message", "send", queue, "--file", fileWith(t, file)); !strings.HasPrefix(out, "1002 sent to queue://"+queue+"\n") {
 			t.Errorf("got %s", out)
 		}
 		if got := run("message", "export", queue); location.ReplaceAllString(got, "") != location.ReplaceAllString(want, "") {
@@ -103,11 +103,13 @@ func TestTapContinuesAfterAFailover(t *testing.T) {
 	st, run := startMaster(t)
 	var out bytes.Buffer
 	notes, toNotes := io.Pipe()
-	c := queueTapCommand()
-	c.SetOut(&out)
-	c.SetErr(toNotes)
-	c.SetArgs([]string{"q", "--json", "--count", "1", "--selector", "region = 1"})
-	go func() { toNotes.CloseWithError(c.ExecuteContext(t.Context())) }()
+	go func() {
+		var err error
+		if code := Main(t.Context(), []string{"queue", "tap", "q", "--json", "--count", "1", "--selector", "region = 1"}, &out, toNotes); code != 0 {
+			err = exit(code)
+		}
+		toNotes.CloseWithError(err)
+	}()
 	lines := bufio.NewScanner(notes)
 	await := func(want string) {
 		t.Helper()

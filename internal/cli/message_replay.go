@@ -96,11 +96,17 @@ func (r *replay) run() error {
 	if err := r.post(ctx, r.request, "replays"); err != nil {
 		return fmt.Errorf("%w; nothing was sent%s", err, r.ofPeriod())
 	}
+	setResult(ctx, &r.state)
 	r.note("%s", r.plan("replaying"))
 	if err := r.send(ctx); err != nil {
 		return fmt.Errorf("%w; at least %d of %d messages were sent: repeat the command to send the rest without duplicates", err, r.state.Sent, r.state.Total)
 	}
-	if err := printResult(r.command, "%d sent to %s", r.state.Sent, r.state.Target); err != nil {
+	copies := api.Selection{Selector: fmt.Sprintf("QuorateReplay = '%s'", r.state.ID)}
+	result := struct {
+		api.Replay
+		undoing
+	}{r.state, r.undoArrival(r.command, r.state.Target, copies, r.state.Sent, "")}
+	if err := presentChange(r.command, result, "%d sent to %s", r.state.Sent, r.state.Target); err != nil {
 		return err
 	}
 	return errors.Join(r.omissions(), r.end(ctx))
@@ -154,7 +160,7 @@ func (r *replay) preview(ctx context.Context) error {
 	if err := r.post(ctx, r.request, "preview", "replays"); err != nil {
 		return err
 	}
-	if err := printResult(r.command, "dry run: %s", r.plan("would replay")); err != nil {
+	if err := presentf(r.command, r.state, "dry run: %s", r.plan("would replay")); err != nil {
 		return err
 	}
 	return r.omissions()

@@ -24,7 +24,7 @@ func TestHistoryExportAndReplay(t *testing.T) {
 	if err := json.Unmarshal([]byte(run("message", "history", "orders", "--json", "--text", "r 1")), &listed); err != nil || len(listed) != 1 || listed[0].Consumed == nil || listed[0].Consumer == "" {
 		t.Errorf("got %+v, %v", listed, err)
 	}
-	if out := run("message", "send", "copy", "--file", fileWith(t, run("message", "export", "orders", "--from", "2d"))); out != "2 sent to queue://copy\n" {
+	if out := run("message", "send", "copy", "--file", fileWith(t, run("message", "export", "orders", "--from", "2d"))); withoutUndo(out) != "2 sent to queue://copy\n" {
 		t.Errorf("got %s", out)
 	}
 	replay := []string{"message", "replay", "orders", "--from", "90m", "--selector", "region = 1", "--to", "repair"}
@@ -32,7 +32,7 @@ func TestHistoryExportAndReplay(t *testing.T) {
 		t.Errorf("got %s", out)
 	}
 	for range 2 {
-		if out := run(replay...); out != "1 sent to queue://repair\n" {
+		if out := run(replay...); withoutUndo(out) != "1 sent to queue://repair\n" {
 			t.Errorf("got %s", out)
 		}
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -71,7 +72,14 @@ fails, it says what it has sent and how to continue.`,
 		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s", name, "messages"}, nil, m, &sent); err != nil {
 			return err
 		}
-		return printResult(c, "%s", sent.ID)
+		result := change{ID: sent.ID, To: kind + "://" + name, Change: &api.Change{Done: 1}, undoing: permanent}
+		if kind == "queue" { // unless a consumer is faster
+			result.undoing = undoWith(c, "message remove", []string{destinationArg(kind, name)}, "id", sent.ID)
+		}
+		if f, ok := c.ErrOrStderr().(*os.File); ok && isTerminal(f) { // a script reads the id alone
+			return presentChange(c, result, "%s", sent.ID)
+		}
+		return presentf(c, result, "%s", sent.ID)
 	}
 	return c
 }

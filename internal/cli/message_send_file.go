@@ -72,14 +72,27 @@ func (f *fileSend) run(file, resume string) error {
 	if err := f.reachable(f.command.Context()); err != nil {
 		return err
 	}
-	if err := f.sendAll(in); err != nil {
+	err := f.sendAll(in)
+	result := sentFile{change: change{To: f.kind + "://" + f.name, Change: &api.Change{Done: f.sent - f.resumed}}, Doubtful: f.doubtful}
+	result.Permanent = result.Done+f.doubtful > 0
+	if setResult(f.command.Context(), &result); err != nil {
+		result.Resume = f.resumeToken()
 		return fmt.Errorf("%s: %w; %s", file, err, f.progress())
 	}
 	if f.sent == 0 {
 		fmt.Fprintln(f.command.ErrOrStderr(), printable("quorate: "+file+" has no messages"))
 	}
-	return printResult(f.command, "%d sent to %s://%s", f.sent-f.resumed, f.kind, f.name)
+	return presentChange(f.command, result, "%d sent to %s", result.Done, result.To)
 }
+
+// A sentFile is the result of a fileSend.
+type sentFile struct {
+	change
+	Doubtful int    `json:"doubtful,omitempty"`
+	Resume   string `json:"resume,omitempty"` // the value of --resume after a failure
+}
+
+func (f *fileSend) resumeToken() string { return fmt.Sprintf("%d-%s", f.sent, f.producer) }
 
 // resume takes the producer and its progress from the value of --resume, which may be empty.
 func (f *fileSend) resume(token string) (err error) {
@@ -104,7 +117,7 @@ func (f *fileSend) progress() string {
 	if f.doubtful > 0 {
 		text += fmt.Sprintf(", and perhaps some of the next %d", f.doubtful)
 	}
-	return fmt.Sprintf("%s: to send the rest without duplicates, repeat the command with --resume %d-%s", text, f.sent, f.producer)
+	return fmt.Sprintf("%s: to send the rest without duplicates, repeat the command with --resume %s", text, f.resumeToken())
 }
 
 // sendAll sends the messages of in. It checks all of them first if it can read them twice.

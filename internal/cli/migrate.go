@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os/signal"
@@ -24,7 +23,7 @@ type migration struct {
 	from, to *traffic
 	*sockets
 	queues, exclude []string
-	dryRun, asJSON  bool
+	dryRun          bool
 	allowCopies     bool
 
 	mu           sync.Mutex
@@ -97,12 +96,11 @@ If the target is an ActiveMQ:
 	f.StringArrayVar(&m.exclude, "exclude", nil, "do not move destinations that match this `pattern`; may be repeated")
 	f.BoolVar(&m.dryRun, "dry-run", false, "only list the contents of the source broker")
 	f.BoolVar(&m.allowCopies, "allow-copies", false, "move messages to an ActiveMQ even if it then delivers them to additional subscriptions or queues")
-	f.BoolVar(&m.asJSON, "json", false, "print the result as JSON, and progress to standard error")
 	f.BoolVarP(&m.from.quiet, "quiet", "q", false, "print no progress, and print warnings to standard error")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		m.from.url = args[0]
 		m.from.out = c.OutOrStdout()
-		if m.asJSON || m.from.quiet {
+		if m.from.quiet {
 			m.from.out = c.ErrOrStderr()
 		}
 		m.from.paint = paintFor(m.from.out)
@@ -124,7 +122,7 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if m.dryRun {
-		return m.printDryRun(out, plan)
+		return m.printDryRun(ctx, out, plan)
 	}
 	m.setTotal(plan)
 	m.printPlan(plan)
@@ -135,16 +133,17 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 	left, err := migrate.Run(ctx, o)
 	done()
 	report.Wait()
+	setResult(ctx, migrationResult{Moved: m.sum(), Places: m.moved, Seconds: time.Since(began).Seconds()}) // for a failure
 	if ctx.Err() != nil {
 		m.from.println(fmt.Sprintf("interrupted after moving %s; run the same command again to continue", plural(m.sum(), "message")))
-		return exit(130)
+		return printedError{"interrupted: run the same command again to continue", exitInterrupted}
 	}
 	if err != nil && m.sum() == 0 {
 		return fmt.Errorf("%w\nfix the cause, and run the command again", err)
 	} else if err != nil {
 		return fmt.Errorf("%w\nmoved at least %s; run the same command again to continue", err, plural(m.sum(), "message"))
 	}
-	return m.printResult(out, left, time.Since(began))
+	return m.printResult(ctx, out, left, time.Since(began))
 }
 
 // printPlan summarizes the plan, and warns about subscriptions that cannot be moved because they
@@ -267,9 +266,9 @@ func (m *migration) report(ctx context.Context, began time.Time) {
 }
 
 // printDryRun prints the contents of the source broker.
-func (m *migration) printDryRun(out io.Writer, p *migrate.Plan) error {
-	if m.asJSON {
-		return printJSON(out, p)
+func (m *migration) printDryRun(ctx context.Context, out io.Writer, p *migrate.Plan) error {
+	if setResult(ctx, p); wantsJSON(ctx) {
+		return nil
 	}
 	var rows [][]string
 	for _, q := range p.Queues {
@@ -318,14 +317,14 @@ type migrationResult struct {
 
 // printResult prints the number of moved messages and the destinations that were not moved. It
 // returns exit status 1 if messages remain.
-func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Duration) error {
+func (m *migration) printResult(ctx context.Context, out io.Writer, p *migrate.Plan, took time.Duration) error {
 	result := migrationResult{Moved: m.sum(), Places: m.moved, Left: p.Left, Seconds: took.Seconds(), Complete: len(p.Left) == 0, Filtered: len(m.queues)+len(m.exclude) > 0}
 	var failure error
 	if !result.Complete {
 		failure = exit(1)
 	}
-	if m.asJSON {
-		return errors.Join(printJSON(out, result), failure)
+	if setResult(ctx, result); wantsJSON(ctx) {
+		return failure
 	}
 	paint := paintFor(out)
 	fmt.Fprintf(out, "moved %s in %v\n", plural(result.Moved, "message"), took.Round(time.Millisecond))

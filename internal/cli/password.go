@@ -44,8 +44,7 @@ the hash.
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintln(c.OutOrStdout(), hash)
-		return err
+		return presentf(c, map[string]string{"hash": hash}, "%s", hash)
 	}
 	return c
 }

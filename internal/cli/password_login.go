@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/spf13/cobra"
@@ -46,7 +47,6 @@ node at once, and to the others as soon as the cluster can store it.`,
 // the other nodes do not accept that login yet.
 func loginCommand(c *cobra.Command, path string, unpublished func(c *cobra.Command, why string) error) *cobra.Command {
 	s := localSocketsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print the login as JSON")
 	c.Args = cobra.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		clients, err := s.clients()
@@ -61,11 +61,10 @@ func loginCommand(c *cobra.Command, path string, unpublished func(c *cobra.Comma
 		if err := running[0].Ask(c.Context(), http.MethodPost, path, nil, &login); err != nil {
 			return err
 		}
-		if *asJSON {
-			err = printJSON(c.OutOrStdout(), login)
-		} else {
-			_, err = fmt.Fprintf(c.OutOrStdout(), "user:     %s\npassword: %s\n", login.User, login.Password)
-		}
+		err = present(c, login, func(out io.Writer) error {
+			_, err := fmt.Fprintf(out, "user:     %s\npassword: %s\n", login.User, login.Password)
+			return err
+		})
 		if err != nil || login.Unpublished == "" {
 			return err
 		}

@@ -41,10 +41,15 @@ func (p painter) colour(colour, text string) string {
 	return "\x1b[" + colour + "m" + text + "\x1b[0m"
 }
 
-func printJSON(out io.Writer, v any) error {
+func printJSON(out io.Writer, v any) error { return encodeJSON(out, v, "  ") }
+
+// printJSONLine prints one value of a stream.
+func printJSONLine(out io.Writer, v any) error { return encodeJSON(out, v, "") }
+
+func encodeJSON(out io.Writer, v any, indent string) error {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
-	enc.SetIndent("", "  ")
+	enc.SetIndent("", indent)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
 		return err

@@ -107,7 +107,7 @@ func (p *producer) run(ctx context.Context) error {
 	took := time.Since(began)
 	done()
 	report.Wait()
-	return errors.Join(p.summary(took), errors.Join(errs...))
+	return errors.Join(p.summary(ctx, took), errors.Join(errs...))
 }
 
 func (p *producer) message() (*client.Message, error) {
@@ -234,9 +234,10 @@ func (p *producer) report(ctx context.Context) {
 	})
 }
 
-func (p *producer) summary(took time.Duration) error {
+func (p *producer) summary(ctx context.Context, took time.Duration) error {
 	gap, waiting := p.gap()
 	n, refused := p.confirmed.Load(), p.refused.Load()
+	setResult(ctx, map[string]any{"confirmed": n, "refused": refused, "unknown": waiting, "seconds": took.Seconds(), "longestGapMillis": gap.Milliseconds()})
 	p.println(fmt.Sprintf("%d messages confirmed in %v, %s per second, longest gap %v", n, took.Round(time.Millisecond), rate(n, took), gap.Round(time.Millisecond)))
 	if waiting > 0 {
 		p.println(fmt.Sprintf("%d messages have an unknown outcome", waiting))

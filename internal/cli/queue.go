@@ -26,10 +26,10 @@ func queueCommand() *cobra.Command {
 		queueListCommand(),
 		showCommand("queue"),
 		queueGroupsCommand(),
-		queueOperation("purge", "purged", "Remove all pending messages from a queue", "The messages go to the bin.\nConsumers can still acknowledge the messages that they hold."),
-		queueOperation("pause", "paused", "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
-		queueOperation("resume", "resumed", "Resume deliveries from a paused queue", ""),
-		queueOperation("delete", "deleted", "Delete a queue and all its messages", "A queue that has consumers cannot be deleted."),
+		queuePurgeCommand(),
+		queuePauseCommand(true, "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
+		queuePauseCommand(false, "Resume deliveries from a paused queue", ""),
+		deleteCommand("queue", "Delete a queue and all its messages", "Deletes a queue that has no consumers. Its messages go to the bin."),
 		queueRetryCommand(),
 		queueDropGroupCommand(),
 		queueSelectorsCommand(),
@@ -116,10 +116,31 @@ Each row ends with the counts of all outcomes other than "acknowledged", such as
 				destKind, name, _ := strings.Cut(d.Name, "://")
 				return kind != "" && kind != destKind || !wildcard.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
 			})
-			return list, func(out io.Writer) error { return printDestinations(out, list) }, err
+			return listedDestinations(list), func(out io.Writer) error { return printDestinations(out, list) }, err
 		})
 	}
 	return c
+}
+
+// A listedDestination is a row of "queue list". It adds the names that the API's other lists use.
+type listedDestination struct {
+	console.Destination
+	Queue    string `json:"queue,omitempty"`
+	Topic    string `json:"topic,omitempty"`
+	Messages uint64 `json:"messages"`
+}
+
+func listedDestinations(list []console.Destination) []listedDestination {
+	rows := make([]listedDestination, len(list))
+	for i, d := range list {
+		rows[i] = listedDestination{Destination: d, Messages: d.Pending}
+		if kind, name, _ := strings.Cut(d.Name, "://"); strings.HasSuffix(kind, "topic") {
+			rows[i].Topic = name
+		} else {
+			rows[i].Queue = name
+		}
+	}
+	return rows
 }
 
 func printDestinations(out io.Writer, list []console.Destination) error {
@@ -147,28 +168,58 @@ func printDestinations(out io.Writer, list []console.Destination) error {
 
 func count(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// queueOperation returns the command for an operation on a whole queue. do is the name of the
-// operation, such as "purge". done is the word that is printed after success, such as "purged".
-func queueOperation(do, done, short, long string) *cobra.Command {
-	c := &cobra.Command{Use: do + " NAME", Short: short, Long: strings.TrimSpace(short + ". " + long), Args: cobra.ExactArgs(1)}
-	var s *review
-	if do == "purge" || do == "delete" {
-		s = reviewOf(c, true)
-	} else {
-		s = &review{sockets: socketsOf(c)}
+func queuePurgeCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "purge NAME", Short: "Remove all pending messages from a queue", Args: cobra.ExactArgs(1),
+		Long: "Removes all pending messages from a queue. The messages go to the bin.\nConsumers can still acknowledge the messages that they hold.",
 	}
+	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {
 			return err
 		}
-		method, path := http.MethodPost, []string{"queues", name, do}
-		if do == "delete" {
-			method, path = http.MethodDelete, path[:2]
-		}
-		return s.run(c, method, path, nil, nil, nil, func() error {
-			return printResult(c, "%s %s", done, name)
+		result := &change{Queue: name}
+		return s.run(c, request{method: http.MethodPost, path: []string{"queues", name, "purge"}}, result, func() string {
+			return fmt.Sprintf("purged %s: %s", name, result.messages())
 		})
+	}
+	return c
+}
+
+// queuePauseCommand returns the command that pauses a queue, or the one that resumes it.
+func queuePauseCommand(pause bool, short, long string) *cobra.Command {
+	do, opposite := "pause", "resume"
+	if !pause {
+		do, opposite = opposite, do
+	}
+	c := &cobra.Command{Use: do + " NAME", Short: short, Long: strings.TrimSpace(short + ". " + long), Args: cobra.ExactArgs(1)}
+	s := socketsOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if err != nil {
+			return err
+		}
+		var before api.Destination
+		if _, err := s.lookUp(c.Context(), []string{"queues", name}, nil, &before); err != nil {
+			return err
+		}
+		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, do}, nil, nil, nil); err != nil {
+			return err
+		}
+		result := struct {
+			change
+			Paused   bool   `json:"paused"`
+			Messages uint64 `json:"messages"`
+		}{change{Queue: name}, pause, before.Messages}
+		switch {
+		case before.Paused && pause:
+			return presentChange(c, result, "%s is paused already", name)
+		case before.Paused == pause:
+			return presentChange(c, result, "%s is not paused", name)
+		}
+		result.undoing = undoWith(c, "queue "+opposite, []string{destinationArg("queue", name)})
+		return presentChange(c, result, "%sd %s, which has %s", do, name, plural(int(before.Messages), "pending message"))
 	}
 	return c
 }
@@ -186,12 +237,15 @@ A topic's dead letter that a bridge has brought from another broker needs --forc
 		if err != nil {
 			return err
 		}
-		var result api.Change
-		return s.run(c, http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result, func() error {
-			return printResult(c, "moved %d messages from %s back to their original destinations", result.Done, name)
-		})
+		result := &change{Queue: name}
+		return s.run(c, request{method: http.MethodPost, path: []string{"queues", name, "retry"}, body: api.Selection{All: true}}, result, result.describeRetry)
 	}
 	return c
+}
+
+func (ch *change) describeRetry() string {
+	ch.Permanent = !ch.isEmpty()
+	return fmt.Sprintf("moved %s from %s back to their original destinations", ch.messages(), ch.Queue)
 }
 
 func queueGroupsCommand() *cobra.Command {
@@ -243,7 +297,8 @@ goes to any available consumer.`,
 		if err := s.api(c.Context(), http.MethodDelete, []string{"queues", name, "groups"}, query, nil, &removed); err != nil {
 			return err
 		}
-		return printResult(c, "released %d groups of %s from their consumers", removed.Dropped, name)
+		result := change{Queue: name, Change: &api.Change{Done: removed.Dropped}, undoing: undoing{Permanent: removed.Dropped > 0}}
+		return presentChange(c, result, "released %d groups of %s from their consumers", removed.Dropped, name)
 	}
 	return c
 }

@@ -66,7 +66,8 @@ stay in the queue, and connected consumers continue to receive their messages.`,
 		if len(args) > 1 && result.Deleted == 0 {
 			return fmt.Errorf("queue %s has no cached selector %q", name, args[1])
 		}
-		return printResult(c, "deleted %d cached selectors of %s", result.Deleted, name)
+		deleted := change{Queue: name, Change: &api.Change{Done: result.Deleted}, undoing: undoing{Permanent: result.Deleted > 0}}
+		return presentChange(c, deleted, "deleted %d cached selectors of %s", result.Deleted, name)
 	}
 	return c
 }

@@ -34,7 +34,6 @@ It continues after a failover, but misses the messages that arrive before it has
 	}
 	t := tap{sockets: socketsOf(c)}
 	c.Flags().StringVar(&t.selector, "selector", "", "print only messages that match this selector, such as \"region = 1\"")
-	c.Flags().BoolVar(&t.json, "json", false, "print each message as a line of JSON")
 	numberVar(c.Flags(), &t.most, "count", 0, "stop after this number of messages; 0 means no limit")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		if t.queue, err = nameOf("queue", args[0]); err != nil {
@@ -46,7 +45,7 @@ It continues after a failover, but misses the messages that arrive before it has
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
 		defer context.AfterFunc(ctx, stop)() // the next signal ends a command whose output is blocked
-		t.out, t.notes = bufio.NewWriterSize(c.OutOrStdout(), 64<<10), c.ErrOrStderr()
+		t.out, t.notes, t.json = bufio.NewWriterSize(streamOf(c), 64<<10), c.ErrOrStderr(), wantsJSON(ctx)
 		return t.run(ctx)
 	}
 	return c

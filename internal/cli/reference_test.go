@@ -20,7 +20,8 @@ func TestCommandReference(t *testing.T) {
 const referenceIntro = "# Commands\n\n" +
 	"<!-- Generated from the command tree. To update: go test ./internal/cli -run TestCommandReference -update -->\n\n" +
 	"`quorate COMMAND --help` and the man pages describe each command and its flags. The exit status is 0 after success,\n" +
-	"1 after a complete or partial failure, 2 for an invalid command line, 130 after an interruption, and 141 if the reader of the output has ended.\n"
+	"1 after a complete or partial failure, 2 for an invalid command line, 130 after an interruption, and 141 if the reader of the output has ended.\n" +
+	"With `--json`, a command prints [its result or its error as JSON](../management.md#script-these-operations).\n"
 
 func commandReference(root *cobra.Command) string {
 	var b strings.Builder
@@ -41,7 +42,7 @@ func writeCommandRows(b *strings.Builder, c *cobra.Command) {
 	if !c.IsAvailableCommand() {
 		return
 	}
-	if !c.HasAvailableSubCommands() || c.HasAvailableFlags() {
+	if !c.HasAvailableSubCommands() || c.HasAvailableLocalFlags() {
 		usage := strings.NewReplacer(" [flags]", "", "|", `\|`).Replace(c.UseLine())
 		fmt.Fprintf(b, "| `%s` | %s. |\n", usage, strings.ReplaceAll(c.Short, "*", `\*`))
 	}

@@ -35,6 +35,16 @@ type restoreRun struct {
 	replace     bool
 }
 
+// A restoredStore is the result of "restore".
+type restoredStore struct {
+	Store      string        `json:"store"`
+	Position   wal.Index     `json:"position"`
+	After      string        `json:"after"`              // the value for "store salvage --after"
+	Messages   *uint64       `json:"messages,omitempty"` // nil if unknown
+	Unreadable int           `json:"unreadable"`
+	Backup     *backupResult `json:"backup"`
+}
+
 func restoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore BACKUP",
@@ -196,7 +206,10 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 	if from.Unreadable > 0 {
 		fmt.Fprintf(out, "the damage has made %s unreadable; unless they were consumed, the count below includes them, and the node logs them as lost\n", plural(from.Unreadable, "message"))
 	}
-	contents, end := describeRestored(from, dir, at)
+	result := &restoredStore{Store: dir, Position: at, Unreadable: from.Unreadable, Backup: backupResultOf(from)}
+	contents, end := result.describe(from)
+	result.After = fmt.Sprint(end)
+	setResult(ctx, result)
 	if !early {
 		fmt.Fprintf(out, salvageAdvice, end)
 	}

@@ -155,7 +155,7 @@ func TestRestorePrintsAfterBeforeTheStoreIsUsable(t *testing.T) {
 	if err := (restoreRun{}).restore(t.Context(), w, all[0], at, w.store); err != nil {
 		t.Fatal(err)
 	}
-	if _, end := describeRestored(all[0], w.store, at); !strings.Contains(w.early.String(), "--after "+end.String()+"\n") {
+	if _, end := (&restoredStore{Store: w.store, Position: at}).describe(all[0]); !strings.Contains(w.early.String(), "--after "+end.String()+"\n") {
 		t.Errorf("got %q, want --after %v", &w.early, end)
 	}
 	var refused strings.Builder // the value must not seem to describe the existing store

@@ -1,15 +1,19 @@
 package cli
 
 import (
+	"encoding/json"
+	"errors"
 	"maps"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 )
 
-// A review sends the request of a command that takes messages away; see broker.Review.
+// A review sends the request of a command that takes messages away; see master.Review.
 type review struct {
 	*sockets
 	dryRun, force bool
@@ -25,21 +29,69 @@ func reviewOf(c *cobra.Command, forcible bool) *review {
 	return r
 }
 
-// run sends the request and then calls report, or prints the request's preview.
-func (r *review) run(c *cobra.Command, method string, path []string, query url.Values, in, out any, report func() error) error {
-	all := url.Values{}
-	if maps.Copy(all, query); r.force {
-		all.Set("force", "true")
+// A request is a change that a review sends to the API.
+type request struct {
+	method string
+	path   []string
+	query  url.Values
+	body   any
+}
+
+// run sends a request, or prints its preview. It adds the counts and the bin entries of the response to result, and calls
+// describe, which completes result and returns its text. It does so too if the request has failed after some messages.
+func (r *review) run(c *cobra.Command, q request, result *change, describe func() string) error {
+	query := url.Values{}
+	if maps.Copy(query, q.query); r.force {
+		query.Set("force", "true")
 	}
-	if !r.dryRun {
-		if err := r.api(c.Context(), method, path, all, in, out); err != nil {
-			return err
-		}
-		return report()
+	if r.dryRun {
+		return r.preview(c, q, query)
 	}
-	var p api.Preview
-	if err := r.api(c.Context(), method, append([]string{"preview"}, path...), all, in, &p); err != nil {
+	var done *api.Removal // stays nil if the response has no body
+	err := r.api(c.Context(), q.method, q.path, query, q.body, &done)
+	if refusal, refused := errors.AsType[*console.Refusal](err); refused {
+		_ = json.Unmarshal(refusal.Done, &done) // most refusals have no result
+	}
+	if err != nil && done == nil {
 		return err
 	}
-	return failIfSkipped(printResult(c, "dry run: %s", p), p.Expected.Busy+p.Expected.Left)
+	if done != nil {
+		result.Change, result.Bin, result.undoing = &done.Change, done.Bin, undoRemoval(c, done)
+	}
+	if err != nil && done.Done == 0 {
+		setResult(c.Context(), result)
+		return err
+	}
+	return errors.Join(err, presentChange(c, result, "%s", describe()))
 }
+
+func (r *review) preview(c *cobra.Command, q request, query url.Values) error {
+	var p api.Preview
+	if err := r.api(c.Context(), q.method, append([]string{"preview"}, q.path...), query, q.body, &p); err != nil {
+		return err
+	}
+	if err := presentf(c, p, "dry run: %s", p); err != nil || p.Expected.Busy+p.Expected.Left == 0 {
+		return err
+	}
+	return printedError{p.String(), 1}
+}
+
+// undoRemoval returns the commands that restore the bin entries of a removal.
+func undoRemoval(c *cobra.Command, done *api.Removal) undoing {
+	var commands []string
+	for _, id := range done.Bin {
+		commands = append(commands, undoWith(c, "bin restore", []string{id}).Undo)
+	}
+	return undoing{strings.Join(commands, " && "), done.Permanent}
+}
+
+// messages formats the number of messages that a change has processed. A master of an earlier version may report none.
+func (ch *change) messages() string {
+	if ch.Change == nil {
+		return "all messages"
+	}
+	return plural(ch.Done, "message")
+}
+
+// isEmpty reports whether a change is known to have processed no message.
+func (ch *change) isEmpty() bool { return ch.Change != nil && ch.Done == 0 }

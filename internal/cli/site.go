@@ -121,14 +121,15 @@ Without --force, it reads the whole store, and also refuses if a file is damaged
 		if err != nil {
 			return err
 		}
-		if st := confirmedSite(c.Context(), clients[0], answers[0]).Site; st != nil {
-			if err := printSite(c.OutOrStdout(), st); err != nil {
-				return err
-			}
+		result := &promotion{change: change{Node: answers[0].Node}, Site: confirmedSite(c.Context(), clients[0], answers[0]).Site}
+		setResult(c.Context(), result)
+		if err := printSite(c.OutOrStdout(), result.Site); err != nil {
+			return err
 		}
 		if err := clients[0].Ask(c.Context(), http.MethodPost, "/api/v1/site/promote", api.Promotion{Force: *force}, nil); err != nil {
 			return err
 		}
+		result.Promoted, result.undoing = true, permanent
 		fmt.Fprint(c.OutOrStdout(), missingSubscriptions)
 		if !*force {
 			fmt.Fprintln(c.OutOrStdout(), "no master of the primary site was reachable; if only the network is down, both sites are serving from now on")
@@ -140,9 +141,16 @@ Without --force, it reads the whole store, and also refuses if a file is damaged
 			return err
 		}
 		fmt.Fprint(c.OutOrStdout(), requiredLine(st.Requires))
-		return printResult(c, "%s is now master", answers[0].Node)
+		return presentChange(c, result, "%s is now master", answers[0].Node)
 	}
 	return c
+}
+
+// A promotion is the result of "site promote".
+type promotion struct {
+	change
+	Site     *console.Site `json:"site,omitempty"` // the lag before the promotion
+	Promoted bool          `json:"promoted"`
 }
 
 // awaitMaster waits until a promoted node has restarted and is master.
@@ -196,11 +204,12 @@ store directory until you delete it.`,
 		if err != nil {
 			return err
 		}
-		if !member {
-			return printResult(c, "%s does not hold the store of a cluster member: the node will replicate from the primary site when it starts", cfg.Store.Dir)
+		result := &formerStore{Store: cfg.Store.Dir}
+		if setResult(c.Context(), result); !member {
+			return presentf(c, result, "%s does not hold the store of a cluster member: the node will replicate from the primary site when it starts", cfg.Store.Dir)
 		}
 		if !exists(filepath.Join(cfg.Store.Dir, replica.Leaving)) { // otherwise an interrupted run has already printed this
-			if err := printUnreplicated(c.Context(), c.OutOrStdout(), cfg); err != nil {
+			if err := result.printUnreplicated(c.Context(), c.OutOrStdout(), cfg); err != nil {
 				return err
 			}
 		}
@@ -208,14 +217,25 @@ store directory until you delete it.`,
 		if err != nil {
 			return err
 		}
-		return printResult(c, "the old store was moved to %s; start the node to replicate from the primary site", to)
+		result.OldStore = to
+		return presentf(c, result, "the old store was moved to %s; start the node to replicate from the primary site", to)
 	}
 	return c
 }
 
+// A formerStore is the result of "site follow".
+type formerStore struct {
+	Store    string `json:"store"`
+	OldStore string `json:"oldStore,omitempty"` // where its contents were moved
+
+	// These fields are missing if it is unknown what the primary site lacks.
+	Unreplicated map[string]int `json:"unreplicated,omitzero"` // pending messages by destination
+	After        string         `json:"after,omitempty"`       // the value for "store salvage --after"
+}
+
 // printUnreplicated prints the data in the local store that the current primary site never
 // received.
-func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (err error) {
+func (f *formerStore) printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (err error) {
 	dir := cfg.Store.Dir
 	identity, err := seat.LoadIdentity(vfs.Default, dir)
 	if err != nil {
@@ -239,14 +259,16 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 		return err
 	}
 	fmt.Fprintf(out, "%d log entries after entry %d never reached the current primary site\n", lost.Entries, s.Position)
+	f.Unreplicated, f.After = map[string]int{}, cmp.Or(s.Landmark, "0")
 	for _, q := range lost.Messages {
+		f.Unreplicated[q.Name] += int(q.Messages)
 		fmt.Fprintf(out, "  %d pending messages in %s\n", q.Messages, printable(q.Name))
 	}
 	if !sharesEntry(ctx, old, otherSite(cfg), wal.Index(s.Position)) {
 		fmt.Fprintln(out, "the primary site's log does not confirm that it has the earlier entries of this store: if this site has ever returned to a disk snapshot, "+
 			"more messages may exist only here, and --after 0 lists all messages")
 	}
-	fmt.Fprintf(out, "to list the later messages, run: quorate store salvage DIR --after %s\n", cmp.Or(s.Landmark, "0"))
+	fmt.Fprintf(out, "to list the later messages, run: quorate store salvage DIR --after %s\n", f.After)
 	if s.Unchecked {
 		fmt.Fprintln(out, "the promotion was forced: if the primary site has reported damaged messages, use --after 0, because this store may have intact copies")
 	}

@@ -90,7 +90,7 @@ func TestFollowOnLaggingNode(t *testing.T) {
 	}))
 	defer promoted.Close()
 	var out strings.Builder
-	err = printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
+	err = new(formerStore).printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
 	if err != nil || !strings.Contains(out.String(), "salvage DIR --after 7-ab") || !strings.Contains(out.String(), "promotion was forced") {
 		t.Errorf("the output does not refer to the other stores: %q, %v", &out, err)
 	}

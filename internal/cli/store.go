@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
@@ -45,6 +48,8 @@ difference was found but a store is behind and could not be compared.`,
 			return usagef("--compare requires at least two stores")
 		}
 		var errs []error
+		result := new(storeVerification)
+		setResult(c.Context(), result)
 		for _, dir := range dirs {
 			release, err := recovery.Lock(recovery.Disk, dir)
 			if err != nil {
@@ -55,15 +60,48 @@ difference was found but a store is behind and could not be compared.`,
 				fmt.Fprintf(out, "%s\n", dir)
 			}
 			log, err := verifyLog(out, dir)
-			errs = append(errs, err, verifyIndex(out, dir, log))
-			errs = append(errs, replica.VerifyFiles(vfs.Default, dir)...)
+			damage := errors.Join(append([]error{err, verifyIndex(out, dir, log)}, replica.VerifyFiles(vfs.Default, dir)...)...)
+			errs = append(errs, damage)
+			result.Stores = append(result.Stores, verifiedStore{Directory: dir, Intact: damage == nil, Problem: errorText(damage),
+				Segments: log.Segments, Bytes: log.Bytes, First: log.First, Last: log.Last, Term: log.State.Term})
 		}
 		if err := errors.Join(errs...); err != nil || !*compare {
 			return err
 		}
-		return compareStores(out, dirs)
+		return result.compare(out, dirs)
 	}
 	return c
+}
+
+// A storeVerification is the result of "store verify".
+type storeVerification struct {
+	Stores  []verifiedStore `json:"stores"`
+	Entry   wal.Index       `json:"entry,omitempty"`   // at which the stores were compared
+	Digests []storeDigest   `json:"digests,omitempty"` // of the stores that have that entry
+	Equal   bool            `json:"equal,omitempty"`
+}
+
+type verifiedStore struct {
+	Directory string    `json:"directory"`
+	Intact    bool      `json:"intact"`
+	Problem   string    `json:"problem,omitempty"`
+	Segments  int       `json:"segments"` // this and the following fields describe the log
+	Bytes     int64     `json:"bytes"`
+	First     wal.Index `json:"first"`
+	Last      wal.Index `json:"last"`
+	Term      uint64    `json:"term"`
+}
+
+type storeDigest struct {
+	Directory string `json:"directory"`
+	Digest    string `json:"digest"`
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }
 
 // verifyLog returns a zero report with an error.
@@ -136,19 +174,53 @@ func storeDumpCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *index {
-			return errors.Join(store.Dump(vfs.Default, filepath.Join(args[0], disk.StateDir), c.OutOrStdout()), release())
+		out := streamOf(c)
+		if wantsJSON(c.Context()) {
+			out = &dumpEncoder{out: out}
 		}
-		err = wal.Dump(vfs.Default, filepath.Join(args[0], disk.LogDir), c.OutOrStdout(), wal.DumpOptions{Records: *records, Data: *data})
+		if *index {
+			return errors.Join(store.Dump(vfs.Default, filepath.Join(args[0], disk.StateDir), out), release())
+		}
+		err = wal.Dump(vfs.Default, filepath.Join(args[0], disk.LogDir), out, wal.DumpOptions{Records: *records, Data: *data})
 		return errors.Join(err, release())
 	}
 	return c
 }
 
-// compareStores prints the digests of several stores at a common log entry, and returns an error if
+// A dumpEncoder turns each line of a dump into a line of JSON. The details of a record depend on the format of the store,
+// so they remain a text.
+type dumpEncoder struct {
+	out     io.Writer
+	partial []byte
+}
+
+// dumpLine matches the offset, if a line has one, and the first word after a count.
+var dumpLine = regexp.MustCompile(`^(?: *(\d+)  )?((?:\d+ )?(\w*).*)`)
+
+// Write implements io.Writer.
+func (d *dumpEncoder) Write(p []byte) (int, error) {
+	for d.partial = append(d.partial, p...); ; {
+		line, rest, whole := bytes.Cut(d.partial, []byte("\n"))
+		if !whole {
+			return len(p), nil
+		}
+		m := dumpLine.FindStringSubmatch(string(line))
+		record := struct {
+			Kind   string      `json:"kind"`
+			Offset json.Number `json:"offset,omitempty"`
+			Text   string      `json:"text"`
+		}{m[3], json.Number(m[1]), m[2]}
+		if err := printJSONLine(d.out, record); err != nil {
+			return 0, err
+		}
+		d.partial = rest
+	}
+}
+
+// compare prints the digests of several stores at a common log entry, and returns an error if
 // they differ. A store that lacks that entry is only behind. This is not a fault, but it makes the
 // result unknown (exitUnknown).
-func compareStores(out io.Writer, dirs []string) error {
+func (v *storeVerification) compare(out io.Writer, dirs []string) error {
 	c, err := recovery.Compare(recovery.Disk, dirs)
 	sums, compared := map[[sha256.Size]byte]bool{}, 0
 	for _, d := range c.Digests {
@@ -157,6 +229,7 @@ func compareStores(out io.Writer, dirs []string) error {
 			continue
 		}
 		sums[d.Sum] = true
+		v.Entry, v.Digests = c.Index, append(v.Digests, storeDigest{d.Dir, fmt.Sprintf("%x", d.Sum)})
 		compared++
 		fmt.Fprintf(out, "%s: at entry %d of term %d: %x\n", d.Dir, c.Index, c.Term, d.Sum)
 	}
@@ -167,8 +240,9 @@ func compareStores(out io.Writer, dirs []string) error {
 		return fmt.Errorf("the stores differ at entry %d", c.Index)
 	case compared < len(dirs):
 		fmt.Fprintf(out, "incomplete: %d of %d stores have entry %d; whether the others agree is unknown\n", compared, len(dirs), c.Index)
-		return exitUnknown
+		return printedError{"a store is behind, and was not compared", exitUnknown}
 	}
+	v.Equal = true
 	fmt.Fprintln(out, "all stores have the same state")
 	return nil
 }

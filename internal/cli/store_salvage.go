@@ -79,10 +79,11 @@ func (im *storeImport) salvageFrom(ctx context.Context, out io.Writer, s *conten
 	source, listOnly := &amqstore.Source{Stores: []*content.Store{s}, Warnings: s.Warnings}, im.to.url == ""
 	r := newImportReport(source, time.Now())
 	r.contents = fmt.Sprintf("%s after log entry %d", plural(r.Messages, "message"), after)
+	setResult(ctx, r)
 	if err := r.printSource(out); err != nil {
 		return err
 	}
-	if err := printMessageIDs(ctx, out, s); err != nil {
+	if err := r.listMessageIDs(ctx, out, s); err != nil {
 		return err
 	}
 	if listOnly {
@@ -91,13 +92,22 @@ func (im *storeImport) salvageFrom(ctx context.Context, out io.Writer, s *conten
 	} else if err := im.send(ctx, source, r); err != nil {
 		r.Error = err.Error()
 	}
-	return r.finish(out, listOnly, false)
+	return r.finish(ctx, out, listOnly)
 }
 
-func printMessageIDs(ctx context.Context, out io.Writer, s *content.Store) error {
+// A salvagedMessage is a message that only a diverged store has.
+type salvagedMessage struct {
+	Place string `json:"place"`
+	ID    string `json:"id"`
+}
+
+// listMessageIDs prints the messages of s. With --json, it adds them to r instead.
+func (r *importReport) listMessageIDs(ctx context.Context, out io.Writer, s *content.Store) error {
 	line := func(place string, ref content.Ref) error {
 		m, err := s.Read(ref)
-		if err == nil {
+		if err == nil && wantsJSON(ctx) {
+			r.Salvaged = append(r.Salvaged, salvagedMessage{place, m.MessageID.String()})
+		} else if err == nil {
 			_, err = fmt.Fprintf(out, "%s  %s\n", printable(place), printable(m.MessageID.String()))
 		}
 		return cmp.Or(err, ctx.Err())

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -61,10 +62,19 @@ func subscriptionCreateCommand() *cobra.Command {
 			return err
 		}
 		o := api.NewSubscription{Client: args[0], Name: args[1], Topic: topic, Selector: *selector}
+		existed, err := s.lookUp(c.Context(), []string{"subscription"}, url.Values{"client": args[:1], "name": args[1:2]}, nil)
+		if err != nil {
+			return err
+		}
 		if err := s.api(c.Context(), http.MethodPost, []string{"subscriptions"}, nil, o, nil); err != nil {
 			return err
 		}
-		return printResult(c, "the subscription %s of client %s exists now", o.Name, o.Client)
+		result := change{Topic: topic, Client: o.Client, Subscription: o.Name}
+		if existed {
+			return presentChange(c, result, "the subscription %s of client %s exists already", o.Name, o.Client)
+		}
+		result.undoing = undoWith(c, "subscription delete", args[:2])
+		return presentChange(c, result, "the subscription %s of client %s exists now", o.Name, o.Client)
 	}
 	return c
 }
@@ -73,8 +83,17 @@ func subscriptionDeleteCommand() *cobra.Command {
 	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription and its pending messages", Args: cobra.ExactArgs(2)}
 	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return s.run(c, http.MethodDelete, []string{"subscriptions"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, nil, func() error {
-			return printResult(c, "deleted the subscription %s of client %s", args[1], args[0])
+		query := url.Values{"client": args[:1], "name": args[1:]}
+		var before api.Subscription
+		if _, err := s.lookUp(c.Context(), []string{"subscription"}, query, &before); err != nil {
+			return err
+		}
+		result := &change{Topic: before.Topic, Client: args[0], Subscription: args[1]}
+		return s.run(c, request{method: http.MethodDelete, path: []string{"subscriptions"}, query: query}, result, func() string {
+			if result.isEmpty() { // the bin has no entry
+				result.undoing = undoWith(c, "subscription create", []string{args[0], args[1], destinationArg("topic", before.Topic)}, "selector", before.Selector)
+			}
+			return fmt.Sprintf("deleted the subscription %s of client %s with %s", args[1], args[0], result.messages())
 		})
 	}
 	return c

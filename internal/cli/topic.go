@@ -2,7 +2,6 @@ package cli
 
 import (
 	"io"
-	"net/http"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -10,7 +9,8 @@ import (
 
 func topicCommand() *cobra.Command {
 	c := &cobra.Command{Use: "topic", Short: "List, inspect, create or delete topics"}
-	c.AddCommand(topicListCommand(), showCommand("topic"), producersCommand("topic"), createCommand("topic"), topicDeleteCommand())
+	c.AddCommand(topicListCommand(), showCommand("topic"), producersCommand("topic"), createCommand("topic"),
+		deleteCommand("topic", "Delete a topic", "Deletes a topic that has no subscriptions. Its retained message goes to the bin."))
 	completeNames(c, "topics")
 	return c
 }
@@ -28,21 +28,6 @@ func topicListCommand() *cobra.Command {
 				}
 				return printWithCounts(out, []string{"TOPIC", "CONSUMERS", "PRODUCERS", "ENQUEUED", "DEQUEUED"}, rows)
 			}, err
-		})
-	}
-	return c
-}
-
-func topicDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete NAME", Short: "Delete a topic", Long: `Deletes a topic that has no subscriptions. Its retained message goes to the bin.`, Args: cobra.ExactArgs(1)}
-	s := reviewOf(c, true)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := s.nameToChange(c.Context(), "topic", args[0])
-		if err != nil {
-			return err
-		}
-		return s.run(c, http.MethodDelete, []string{"topics", name}, nil, nil, nil, func() error {
-			return printResult(c, "deleted topic://%s", name)
 		})
 	}
 	return c

@@ -2,14 +2,17 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/api"
 )
 
 func transactionCommand() *cobra.Command {
@@ -62,8 +65,18 @@ func transactionEndCommand(do, done, short string) *cobra.Command {
 	}
 	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return s.run(c, http.MethodPost, []string{"transactions", args[0], do}, nil, nil, nil, func() error {
-			return printResult(c, "%s %s", done, args[0])
+		var list []console.Transaction
+		if err := s.api(c.Context(), http.MethodGet, []string{"transactions"}, nil, nil, &list); err != nil {
+			return err
+		}
+		var t console.Transaction
+		if i := slices.IndexFunc(list, func(t console.Transaction) bool { return t.Name == args[0] }); i >= 0 {
+			t = list[i]
+		}
+		result := &change{ID: args[0]}
+		return s.run(c, request{method: http.MethodPost, path: []string{"transactions", args[0], do}}, result, func() string {
+			result.Change, result.undoing = &api.Change{Done: t.Sends + t.Removes}, permanent
+			return fmt.Sprintf("%s %s, which had sent %s and consumed %d", done, args[0], plural(t.Sends, "message"), t.Removes)
 		})
 	}
 	return c

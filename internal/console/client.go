@@ -162,7 +162,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) (in
 	if err != nil {
 		return resp.StatusCode, err
 	}
-	if out != nil {
+	if out != nil && resp.StatusCode != http.StatusNoContent {
 		d := json.NewDecoder(bytes.NewReader(raw))
 		d.UseNumber() // a message property may be an integer too large for a float64
 		if err := d.Decode(out); err != nil {
