@@ -62,10 +62,7 @@ repeated and creates no duplicates. A restored scheduled message gets a new job 
 	s := reviewOf(c, false)
 	c.Flags().BoolVar(&s.force, "force", false, "also restore expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		entries, err := listAll(c.Context(), s.sockets, "bin", nil, func(d api.Discard) string { return d.ID })
-		if err != nil {
-			return err
-		}
+		entries, _ := listAll(c.Context(), s.sockets, "bin", nil, func(d api.Discard) string { return d.ID }) // only for the description
 		result, place := &change{ID: args[0]}, "their destination"
 		if i := slices.IndexFunc(entries, func(d api.Discard) bool { return d.ID == args[0] }); i >= 0 {
 			result.To, result.Client, result.Subscription, place = entries[i].Destination, entries[i].Client, entries[i].Subscription, originOf(entries[i])

@@ -140,10 +140,11 @@ func destinationArg(kind, name string) string {
 	return name
 }
 
-// lookUp fetches an item of the API before a change, and reports whether it exists.
+// lookUp fetches an item of the API before a change, and reports whether it has found it. A user who may not read the
+// item can still change it.
 func (s *sockets) lookUp(ctx context.Context, path []string, query url.Values, item any) (bool, error) {
 	err := s.api(ctx, http.MethodGet, path, query, nil, item)
-	if refusal, refused := errors.AsType[*console.Refusal](err); refused && refusal.Status == http.StatusNotFound {
+	if refusal, refused := errors.AsType[*console.Refusal](err); refused && (refusal.Status == http.StatusNotFound || refusal.Status == http.StatusForbidden) {
 		return false, nil
 	}
 	return err == nil, err

@@ -201,7 +201,8 @@ func queuePauseCommand(pause bool, short, long string) *cobra.Command {
 			return err
 		}
 		var before api.Destination
-		if _, err := s.lookUp(c.Context(), []string{"queues", name}, nil, &before); err != nil {
+		found, err := s.lookUp(c.Context(), []string{"queues", name}, nil, &before)
+		if err != nil {
 			return err
 		}
 		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, do}, nil, nil, nil); err != nil {
@@ -215,7 +216,7 @@ func queuePauseCommand(pause bool, short, long string) *cobra.Command {
 		switch {
 		case before.Paused && pause:
 			return presentChange(c, result, "%s is paused already", name)
-		case before.Paused == pause:
+		case found && before.Paused == pause:
 			return presentChange(c, result, "%s is not paused", name)
 		}
 		result.undoing = undoWith(c, "queue "+opposite, []string{destinationArg("queue", name)})

@@ -66,7 +66,7 @@ func transactionEndCommand(do, done, short string) *cobra.Command {
 	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var list []console.Transaction
-		if err := s.api(c.Context(), http.MethodGet, []string{"transactions"}, nil, nil, &list); err != nil {
+		if _, err := s.lookUp(c.Context(), []string{"transactions"}, nil, &list); err != nil {
 			return err
 		}
 		var t console.Transaction
