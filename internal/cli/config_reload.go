@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +18,7 @@ func configDiffCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff",
 		Short: "Show what a reload would change, and which changes need a restart",
-		Long: `Compares the running configuration of the local node with its configuration files. The node
+		Long: `Compares the running configuration of a node with its configuration files. The node
 reads the files with the flags and variables that it was started with. Secrets are not shown.
 
 The exit status is 1 if a reload would be refused, because a file is invalid, a change needs a
@@ -27,10 +26,14 @@ restart, or a lower limit or changed route would drop pending messages.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print the changes of each node as JSON")
+	all := c.Flags().Bool("all", false, "compare every node of the cluster with its own files")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		diffs, err := s.configDiffs(c.Context(), http.MethodGet, "diff")
-		if printErr := printConfigDiffs(c.OutOrStdout(), diffs, *asJSON, false); err != nil || printErr != nil {
+		nodes, err := s.targets(c.Context(), *all)
+		if err != nil {
+			return err
+		}
+		diffs, err := configDiffs(c.Context(), nodes, http.MethodGet, "diff", false)
+		if printErr := presentConfigDiffs(c, diffs, false); err != nil || printErr != nil {
 			return errors.Join(err, printErr)
 		}
 		if slices.ContainsFunc(diffs, needsRestart) || slices.ContainsFunc(diffs, dropsMessages) {
@@ -46,11 +49,11 @@ func configReloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Apply the changed configuration files to a running node",
 		Long: `Reloads the destination policies, virtual destinations, network connectors and log level of
-the local node. No client is disconnected. Run the command on every node of a cluster.
+a node from its own files. No client is disconnected. --all reloads every node of the cluster.
 
 A node applies all changes or none. If a file is invalid or a change needs a restart, the
-running configuration remains in effect, and the exit status is 1. With several --data flags,
-the command checks all nodes before it reloads the first.
+running configuration remains in effect, and the exit status is 1. With --all or several selected
+nodes, the command checks all of them before it reloads the first, and refuses if one is missing.
 
 A reload is refused if a lower limit would drop pending messages, or if a narrower bridge could
 drop those of an earlier broker. --force accepts that loss.
@@ -64,29 +67,38 @@ connected consumer other queues. That can affect names such as Consumer.A.Virtua
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print the applied changes of each node as JSON")
 	force := c.Flags().Bool("force", false, "reload even if the changes drop pending messages")
+	all := c.Flags().Bool("all", false, "reload every node of the cluster")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		clients, err := s.clients()
+		nodes, err := s.targets(c.Context(), *all)
 		if err != nil {
 			return err
 		}
-		if len(clients) > 1 {
-			diffs, err := s.configDiffs(c.Context(), http.MethodGet, "diff")
-			if i := slices.IndexFunc(diffs, needsRestart); err == nil && i >= 0 {
-				err = fmt.Errorf("a change of %s needs a restart: see quorate config diff", diffs[i].Node)
-			}
-			if err == nil && !*force && slices.ContainsFunc(diffs, dropsMessages) {
-				err = errDrops
-			}
-			if err != nil {
+		if len(nodes) > 1 {
+			if err := checkReload(c.Context(), nodes, *force); err != nil {
 				return fmt.Errorf("no node was reloaded: %w", err)
 			}
 		}
-		diffs, err := s.configDiffs(c.Context(), http.MethodPost, fmt.Sprint("reload?force=", *force))
-		return errors.Join(err, printConfigDiffs(c.OutOrStdout(), diffs, *asJSON, true))
+		diffs, err := configDiffs(c.Context(), nodes, http.MethodPost, "reload", *force)
+		if err != nil && len(diffs) > 0 {
+			err = fmt.Errorf("only %d of %d nodes were reloaded, so fix the cause and repeat the command: %w", len(diffs), len(nodes), err)
+		}
+		return errors.Join(err, presentConfigDiffs(c, diffs, true))
 	}
 	return c
+}
+
+// checkReload returns the reason of each node that would refuse a reload.
+func checkReload(ctx context.Context, nodes []target, force bool) error {
+	diffs, err := configDiffs(ctx, nodes, http.MethodGet, "diff", false)
+	for _, d := range diffs {
+		if needsRestart(d) {
+			err = errors.Join(err, fmt.Errorf("a change of %s needs a restart: see quorate config diff and quorate cluster restart", d.Node))
+		} else if dropsMessages(d) && !force {
+			err = errors.Join(err, fmt.Errorf("%s: %w", d.Node, errDrops))
+		}
+	}
+	return err
 }
 
 func needsRestart(d console.ConfigDiff) bool { return d.Restart }
@@ -95,25 +107,21 @@ func dropsMessages(d console.ConfigDiff) bool { return len(d.Drops) > 0 }
 
 var errDrops = errors.New("lower limits or changed routes would drop pending messages: 'quorate config diff' lists them, and --force drops them")
 
-// configDiffs sends a request below /configuration to each selected node, whatever its role. It stops at
-// the first error, and also returns the earlier responses.
-func (s *sockets) configDiffs(ctx context.Context, method, route string) ([]console.ConfigDiff, error) {
-	clients, err := s.clients()
-	if err != nil {
-		return nil, err
-	}
-	var diffs []console.ConfigDiff
-	for _, client := range clients {
+// configDiffs sends a request below /configuration to each node, whatever its role. It returns the responses, and the
+// errors of the other nodes.
+func configDiffs(ctx context.Context, nodes []target, method, route string, force bool) (diffs []console.ConfigDiff, err error) {
+	for _, node := range nodes {
 		var d console.ConfigDiff
-		if err := client.Ask(ctx, method, "/api/v1/configuration/"+route, nil, &d); err != nil {
-			if len(clients) > 1 && !strings.HasPrefix(err.Error(), client.String()) {
-				err = fmt.Errorf("%s: %w", client, err)
-			}
-			return diffs, err
+		switch failure := node.ask(ctx, method, "/configuration/"+route, force, &d); {
+		case failure == nil:
+			diffs = append(diffs, d)
+		case len(nodes) == 1:
+			return nil, failure
+		default:
+			err = errors.Join(err, node.blame(failure))
 		}
-		diffs = append(diffs, d)
 	}
-	return diffs, nil
+	return diffs, err
 }
 
 // effectNotes holds the remark that is printed after a change with the given effect.
@@ -123,10 +131,14 @@ var effectNotes = map[config.Effect]string{
 	config.Restart:         "needs a restart",
 }
 
-func printConfigDiffs(out io.Writer, diffs []console.ConfigDiff, asJSON, applied bool) error {
-	if asJSON && len(diffs) > 0 {
-		return printJSON(out, diffs)
+func presentConfigDiffs(c *cobra.Command, diffs []console.ConfigDiff, applied bool) error {
+	if len(diffs) == 0 {
+		return nil
 	}
+	return present(c, diffs, func(out io.Writer) error { return printConfigDiffs(out, diffs, applied) })
+}
+
+func printConfigDiffs(out io.Writer, diffs []console.ConfigDiff, applied bool) error {
 	paint := paintFor(out)
 	for _, d := range diffs {
 		for _, c := range d.Changes {
