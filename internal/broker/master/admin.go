@@ -194,6 +194,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		err = ms.checkStores(op, to)
 	}
 	if err == nil {
+		ReviewOf(ctx).Creates = ms.queueCreatedBy(to)
 		forward := forwardTo(ms, op, box.dest, to)
 		z := &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			on, err := forward(ctx, m)

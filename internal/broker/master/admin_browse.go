@@ -50,6 +50,7 @@ type Seen struct {
 	Consumer    *subscription // the consumer that holds the message, or nil
 	Due         time.Time     // time of a delayed redelivery; zero if there is none
 	Parked      bool          // the message waits for the owner of its group
+	Job         *Job          // set for a scheduled message; in the bin, the job has no ID and no plan
 
 	at       queue.Place // Place, parsed
 	bodySize int

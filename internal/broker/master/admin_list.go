@@ -3,6 +3,7 @@ package master
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/message"
 )
@@ -32,6 +33,9 @@ func (f *Found) Stats() DestinationStats {
 	s := f.q.status()
 	if f.Durable() {
 		s.User = f.q.shard.master.durables.ownerOf(f.q)
+		if !s.Active {
+			s.Offline = time.UnixMilli(f.q.lastUse.used.Load())
+		}
 	}
 	return s
 }

@@ -65,6 +65,7 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		return Change{}, err
 	}
 	forward, review := forwardTo(ms, op, box.dest, to), ReviewOf(ctx)
+	review.Creates = ms.queueCreatedBy(to)
 	z := &bulkOp{box: box, reason: ledger.Moved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
 		if err = cmp.Or(err, checkKept(op, on)); err != nil {

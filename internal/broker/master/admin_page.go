@@ -125,7 +125,7 @@ func (s *Scope) DestinationPage(kind message.Kind, l Listing) (page []Found, tot
 }
 
 // DurablePage lists durable subscriptions by topic. It searches their client ids, names and topics.
-func (s *Scope) DurablePage(l Listing) (page []DestinationStats, total int) {
+func (s *Scope) DurablePage(l Listing) (page []Found, total int) {
 	ms := s.b.current()
 	if ms == nil {
 		return nil, 0
@@ -137,8 +137,7 @@ func (s *Scope) DurablePage(l Listing) (page []DestinationStats, total int) {
 	if !ms.registry.hasBackfill() {
 		keep = unlessAll(s, l, keep)
 	}
-	found, total := ms.registry.listed.durables.page(l, keep)
-	return describe(found, func(f Found) DestinationStats { return f.Stats() }), total
+	return ms.registry.listed.durables.page(l, keep)
 }
 
 func (reg *registry) hasBackfill() bool {

@@ -56,7 +56,7 @@ func TestListsFollowTheBroker(t *testing.T) {
 		{Listing{Offset: 50, Limit: 5, Matches: hasOne}, nil},
 	} {
 		page, _ := s.DurablePage(c.listing)
-		if got := describe(page, func(d DestinationStats) string { return d.Durable.Client }); !slices.Equal(got, c.want) {
+		if got := describe(page, func(f Found) string { return f.Stats().Durable.Client }); !slices.Equal(got, c.want) {
 			t.Errorf("the page at %d has %v, want %v", c.listing.Offset, got, c.want)
 		}
 	}

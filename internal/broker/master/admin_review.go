@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -25,12 +26,15 @@ type Review struct {
 	Expected  Change
 	Permanent bool   // the messages are destroyed
 	Cause     string // why the first message of Change.Left was skipped
+	Creates   string // the queue that a move or copy creates, if any
 
 	// The following fields have the effect of a purge, removal or deletion, even of one that has failed.
 	Taken int      // messages
 	Bin   []uint64 // the entries that have them, in order of their creation
 
 	PreviousDue time.Time // of the job that Reschedule has changed
+
+	taking sync.Mutex // guards Taken and Bin while RemoveJobs removes several jobs at once
 
 	client  bool // a client made the request, so it cannot be forced
 	owner   bool // see localConn.reviewed
@@ -89,6 +93,8 @@ func (v *Review) proceed(messages int64, permanent bool) error {
 
 // took records that the request has taken messages away. bin is their entry, or 0 if they are destroyed.
 func (v *Review) took(ms *master, messages uint64, bin store.QueueID) {
+	v.taking.Lock()
+	defer v.taking.Unlock()
 	v.Taken += int(messages)
 	if id := ms.queueNumber(bin); messages > 0 && bin != 0 && !slices.Contains(v.Bin, id) {
 		v.Bin = append(v.Bin, id)
@@ -125,6 +131,20 @@ func (c *localConn) checkInternalConsumer(spec *broker.Spec, all []message.Desti
 		}
 	}
 	return nil
+}
+
+// queueCreatedBy returns a queue that a message to d would create, or "".
+func (ms *master) queueCreatedBy(d message.Destination) string {
+	rt, err := ms.router.plannedRoute(d)
+	if err != nil {
+		return ""
+	}
+	for _, l := range rt.legs {
+		if !l.mirrored && l.to.Kind == message.Queue && !ms.registry.has(l.to) {
+			return l.to.String()
+		}
+	}
+	return ""
 }
 
 // checkTarget returns an error if an operator may not send, move or copy messages to d.

@@ -29,12 +29,12 @@ type recycleBin struct {
 	arriving atomic.Int64 // bytes that running requests are moving to the bin
 }
 
-// A Discard is an entry of the bin. It holds the messages of one purge or deletion, or the messages
-// that were removed individually within one minute.
+// A Discard is an entry of the bin. It holds the messages of one purge, deletion or removal; see removalBins.
 type Discard struct {
 	ID          uint64
 	Destination message.Destination // a queue, or the topic of a subscription or of a retained message
 	Durable     *store.Subscription // nil for a queue; read-only
+	Jobs        bool                // the entry has scheduled messages, which have their own destinations
 	How         store.How
 	User        string // the user who requested the operation; empty if unknown
 	At, Until   time.Time
@@ -104,9 +104,9 @@ func (s *shownCounts) checkGrowth(op, user string, id, messages uint64) error {
 
 func (rb *recycleBin) entries() (all []Discard) {
 	limit, newer := rb.limit(), int64(0)
-	entries := rb.master.cfg.Store.InBin()
+	entries := binEntries(rb.master.cfg.Store.InBin())
 	if len(entries) < maxBinEntries/10 { // frequent listings must not push old entries out of the bin
-		rb.removals.closeAll()
+		rb.removals.closeShared()
 	}
 	for _, q := range slices.Backward(entries) {
 		keep, size := rb.master.cfg.Bin.Keep, int64(q.Bytes)
@@ -117,7 +117,7 @@ func (rb *recycleBin) entries() (all []Discard) {
 			newer += size
 		}
 		if q.Depth > 0 {
-			all = append(all, rb.discardOf(&q, keep))
+			all = append(all, rb.discardOf(&q.QueueInfo, keep))
 		}
 	}
 	slices.Reverse(all)
@@ -141,8 +141,8 @@ func (b *Broker) Discarded(id uint64) (Discard, bool) {
 func (rb *recycleBin) discardOf(q *store.QueueInfo, keep time.Duration) Discard {
 	at := time.UnixMilli(q.Binned.Wall)
 	d := Discard{
-		ID: rb.master.queueNumber(q.ID), Destination: message.Destination{Kind: message.Queue, Name: q.Name}, How: q.Binned.How, User: q.Binned.User,
-		At: at, Until: at.Add(keep), Messages: q.Depth, Bytes: q.Bytes,
+		ID: rb.master.queueNumber(q.ID), Destination: message.Destination{Kind: message.Queue, Name: q.Name}, How: q.Binned.How.Request(), User: q.Binned.User,
+		At: at, Until: at.Add(keep), Messages: q.Depth, Bytes: q.Bytes, Jobs: holdsJobs(q),
 	}
 	if d.Durable = q.Subscription; d.Durable != nil {
 		d.Destination = message.Topics(d.Durable.Topic)
@@ -160,31 +160,36 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	if err != nil {
 		return err
 	}
-	if !ms.bin.removals.closeIdle(q.ID) {
-		return broker.Errorf(broker.KindInUse, op, "a running request is still filling or restoring entry %d: list the bin again after it has ended", id)
-	}
-	now, _ := ms.cfg.Store.Discarded(q.ID) // a removal may have ended since the lookup
-	if err := ms.bin.shown.checkGrowth(op, userOf(ctx), id, now.Depth); err != nil {
-		return err
-	}
-	if err := ReviewOf(ctx).proceed(int64(now.Depth), true); err != nil {
-		return err
-	}
 	var batch store.Batch
-	batch.DeleteQueue(q.ID)
+	var depth uint64
+	for _, part := range q.parts {
+		if !ms.bin.removals.closeIdle(part.ID) {
+			return broker.Errorf(broker.KindInUse, op, "a running request is still filling or restoring entry %d: list the bin again after it has ended", id)
+		}
+		now, _ := ms.cfg.Store.Discarded(part.ID) // a removal may have ended since the lookup
+		depth += now.Depth
+		batch.DeleteQueue(part.ID)
+	}
+	if err := ms.bin.shown.checkGrowth(op, userOf(ctx), id, depth); err != nil {
+		return err
+	}
+	if err := ReviewOf(ctx).proceed(int64(depth), true); err != nil {
+		return err
+	}
 	if _, err := ms.proposeAndWait(ctx, op, &batch, nil); err != nil {
 		return err
 	}
-	ReviewOf(ctx).took(ms, now.Depth, 0)
+	ReviewOf(ctx).took(ms, depth, 0)
 	return nil
 }
 
-func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo, error) {
+func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *binEntry, error) {
 	ms := b.current()
 	if ms == nil {
 		return nil, nil, &broker.Error{Kind: broker.KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	if q, ok := ms.cfg.Store.Discarded(store.QueueID(id - ms.queueNumber(0))); ok && q.Depth > 0 {
+	first := store.QueueID(id - ms.queueNumber(0))
+	if q, ok := ms.bin.entryWith(first); ok && q.ID == first && q.Depth > 0 {
 		return ms, &q, nil
 	}
 	return nil, nil, broker.Errorf(broker.KindNotFound, op, "the bin has no entry %s", strconv.FormatUint(id, 10))

@@ -14,6 +14,19 @@ import (
 // creating such a queue. The last two properties of each message are the job's due time and its spec.
 const removedJobs = "scheduled,removed"
 
+// holdsJobs reports whether a queue of the bin has scheduled messages.
+func holdsJobs(q *store.QueueInfo) bool { return q.Name == removedJobs && q.Subscription == nil }
+
+// takeSchedule removes and returns the properties that binJob has added.
+func takeSchedule(m *message.Message) (due int64, spec []byte) {
+	if n := len(m.Properties) - 2; n >= 0 {
+		due, _ = m.Properties[n].Value.(int64) // the store refuses a job without a due time
+		spec, _ = m.Properties[n+1].Value.([]byte)
+		m.Properties = m.Properties[:n]
+	}
+	return due, spec
+}
+
 // binnedVolume returns an upper bound for the size of a job in the bin.
 func binnedVolume(j *store.Job) volume {
 	const added = 64 // the two properties of binJob, without the spec
@@ -38,12 +51,10 @@ func binJob(ctx context.Context, op string, b *store.Batch, j *store.Job, bin st
 	return nil
 }
 
-// restoreJobs schedules the messages of a bin entry again, with their due times and new job ids.
+// restoreJobs schedules the messages of a bin entry again, with their due times and new job ids. A message
+// that is overdue would be delivered at once, so it stays unless the request is forced.
 func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.QueueInfo) (c Change, err error) {
-	ms := rb.master
-	if err := ReviewOf(ctx).proceed(int64(from.Depth), false); err != nil {
-		return c, err
-	}
+	ms, review := rb.master, ReviewOf(ctx)
 	jobs := walkQueue(ms.cfg.Store, from.ID)
 	space, added := storeClaim{keepFree: binMinFreeSpace}, 1
 	if from.Binned == nil {
@@ -56,20 +67,29 @@ func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.Qu
 			return c, err
 		}
 		st, err := jobs.next()
-		if st == nil {
+		if err != nil {
 			return c, err
+		} else if st == nil {
+			break
 		}
 		turn.keep(st.BodySize)
 		job, err := rb.binnedJob(from.ID, st)
 		switch {
 		case errors.Is(err, store.ErrLost):
 			c.Left++
-			ReviewOf(ctx).Cause = "they are damaged, and no node has a good copy"
+			review.Cause = "they are damaged, and no node has a good copy"
 			continue
 		case errors.Is(err, store.ErrNotFound): // another restore has taken it
 			continue
 		case err != nil:
 			return c, &broker.Error{Kind: broker.KindInternal, Op: op, Err: err}
+		case from.Binned != nil && job.Due < ms.now() && !review.Force:
+			c.Left++
+			review.Cause = "their time has passed, so they would be delivered at once" + review.forceHint("restores them all the same")
+			continue
+		case review.DryRun:
+			c.Done++
+			continue
 		}
 		if err := space.take(ctx, ms, len(job.Header)+len(job.Body), added); err != nil {
 			return c, err
@@ -91,6 +111,9 @@ func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.Qu
 			c.Done++
 		}
 	}
+	if review.Expected = c; review.DryRun {
+		return Change{}, review.proceed(int64(c.Done), false)
+	}
 	return c, nil
 }
 
@@ -100,11 +123,7 @@ func (rb *recycleBin) binnedJob(bin store.QueueID, st *store.Stored) (job store.
 	if err != nil {
 		return job, err
 	}
-	if n := len(m.Properties) - 2; n >= 0 {
-		job.Due, _ = m.Properties[n].Value.(int64) // the store refuses a job without a due time
-		job.Spec, _ = m.Properties[n+1].Value.([]byte)
-		m.Properties = m.Properties[:n]
-	}
+	job.Due, job.Spec = takeSchedule(m)
 	job.Header, job.ID = m.AppendHeader(nil), fmt.Sprint("bin ", bin, " ", st.Seq)
 	job.Body, err = rb.master.cfg.Store.Body(bin, st)
 	return job, err

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,9 +12,9 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// removalBins tracks the bin entries that collect individually removed messages. Each queue and
-// user has one entry per minute. The lock is not held while the log creates an entry, because that
-// blocks for as long as there is no quorum.
+// removalBins tracks the bin entries that collect removed messages. Each request has its own. Policies, applications
+// and scripts remove messages one by one, so they share an entry for each queue, user and minute. The lock is not held
+// while the log creates an entry, because that blocks for as long as there is no quorum.
 type removalBins struct {
 	sync.Mutex
 	all  map[removalKey]*removalBin
@@ -21,9 +22,26 @@ type removalBins struct {
 }
 
 type removalKey struct {
-	queue store.QueueID
-	user  string
+	queue   store.QueueID
+	user    string
+	request *Review // nil: the entry is shared
+	exit    *exit   // instead of request, for the non-persistent messages of a purge or deletion
 }
+
+func (k removalKey) shared() bool { return k.request == nil && k.exit == nil }
+
+// keyFor returns the key of a removal from a queue.
+func keyFor(ctx context.Context, from store.QueueID) removalKey {
+	key := removalKey{queue: from, user: userOf(ctx)}
+	if v, ok := ctx.Value(reviewKey{}).(*Review); ok && !v.routine {
+		key.request = v
+	}
+	return key
+}
+
+// maxOwnBins is how many requests of one user get their own entries within removalBinAge. More requests come from a script,
+// whose entries would push older ones out of the bin.
+const maxOwnBins = 20
 
 type removalBin struct {
 	since   time.Time
@@ -37,19 +55,32 @@ const removalBinAge = time.Minute
 // find returns the bin entry for messages that are removed now. It creates the entry in the log if
 // necessary. Broker.Forget refuses the entry until the caller has called release.
 func (rb *recycleBin) find(ctx context.Context, box *mailbox) (store.QueueID, error) {
-	return rb.findOrCreate(ctx, box.id, func(user string, wall int64) (store.QueueID, error) {
-		var b store.Batch
-		b.Bin(box.id, store.HowRemoved, user, wall)
-		out, err := rb.master.proposeAndWait(ctx, "remove", &b, nil)
-		return out.Bin, queueOpError("remove", box, out, err)
+	return rb.findOrCreate(ctx, keyFor(ctx, box.id), func(user string, wall int64) (store.QueueID, error) {
+		return rb.create(ctx, box, store.HowRemoved, user, wall)
 	})
+}
+
+// findVolatile is find for the non-persistent messages of a purge or deletion. It sets the time of x, which makes them
+// a part of its binEntry.
+func (rb *recycleBin) findVolatile(ctx context.Context, x *exit) (store.QueueID, error) {
+	return rb.findOrCreate(ctx, removalKey{queue: x.box.id, user: x.user, exit: x}, func(user string, wall int64) (store.QueueID, error) {
+		x.wall = cmp.Or(x.wall, wall)
+		return rb.create(ctx, x.box, rb.master.upgrade.volatileBin(x.reason), user, x.wall)
+	})
+}
+
+func (rb *recycleBin) create(ctx context.Context, box *mailbox, how store.How, user string, wall int64) (store.QueueID, error) {
+	var b store.Batch
+	b.Bin(box.id, how, user, wall)
+	out, err := rb.master.proposeAndWait(ctx, "remove", &b, nil)
+	return out.Bin, queueOpError("remove", box, out, err)
 }
 
 // findForJobs is find for scheduled messages. A bin entry takes its name from a queue, so a queue with
 // the name removedJobs exists for a moment.
 func (rb *recycleBin) findForJobs(ctx context.Context) (store.QueueID, error) {
 	ms := rb.master
-	return rb.findOrCreate(ctx, 0, func(user string, wall int64) (store.QueueID, error) {
+	return rb.findOrCreate(ctx, keyFor(ctx, 0), func(user string, wall int64) (store.QueueID, error) {
 		for {
 			var create, b store.Batch
 			create.CreateQueue(store.KindQueue, removedJobs, nil)
@@ -66,11 +97,10 @@ func (rb *recycleBin) findForJobs(ctx context.Context) (store.QueueID, error) {
 	})
 }
 
-func (rb *recycleBin) findOrCreate(ctx context.Context, from store.QueueID, create func(user string, wall int64) (store.QueueID, error)) (store.QueueID, error) {
+func (rb *recycleBin) findOrCreate(ctx context.Context, key removalKey, create func(user string, wall int64) (store.QueueID, error)) (store.QueueID, error) {
 	const op = "remove"
-	key := removalKey{from, userOf(ctx)}
 	for {
-		entry, owned := rb.removals.claim(key, rb.master.cfg.Now())
+		entry, owned := rb.removals.claim(&key, rb.master.cfg.Now())
 		if owned {
 			id, err := create(key.user, entry.since.UnixMilli())
 			if err != nil {
@@ -92,31 +122,34 @@ func (rb *recycleBin) findOrCreate(ctx context.Context, from store.QueueID, crea
 }
 
 // claim returns the current entry for a key. If owned is true, the entry is new and the caller must
-// create it in the log.
-func (p *removalBins) claim(key removalKey, now time.Time) (entry *removalBin, owned bool) {
+// create it in the log. claim makes the key a shared one if the user has maxOwnBins.
+func (p *removalBins) claim(key *removalKey, now time.Time) (entry *removalBin, owned bool) {
 	p.Lock()
 	defer p.Unlock()
+	own := 0
 	for k, old := range p.all {
 		if age := now.Sub(old.since); age < 0 || age >= removalBinAge {
 			delete(p.all, k)
+		} else if k.request != nil && k.user == key.user {
+			own++
 		}
 	}
-	if known := p.all[key]; known != nil {
+	if p.all[*key] == nil && own >= maxOwnBins {
+		key.request = nil
+	}
+	if known := p.all[*key]; known != nil {
 		return known, false
 	}
 	entry = &removalBin{since: now, created: make(chan struct{})}
-	if p.all == nil {
-		p.all = map[removalKey]*removalBin{}
-	}
-	p.all[key] = entry
+	put(&p.all, *key, entry)
 	return entry, true
 }
 
-// closeAll makes later requests create new entries. A running request keeps its entry.
-func (p *removalBins) closeAll() {
+// closeShared makes later requests create new entries. A running request keeps its entry.
+func (p *removalBins) closeShared() {
 	p.Lock()
 	defer p.Unlock()
-	clear(p.all)
+	maps.DeleteFunc(p.all, func(key removalKey, _ *removalBin) bool { return key.shared() })
 }
 
 // join adds a removal to an entry, unless the entry has been closed.

@@ -30,17 +30,17 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	}
 	ms.bin.removals.hold(q.ID)
 	defer ms.bin.removals.release(q.ID)
-	if q.Name == removedJobs && q.Subscription == nil {
+	if holdsJobs(&q.QueueInfo) {
 		if ms.cfg.NoScheduler {
 			return Change{}, broker.Errorf(broker.KindInvalidArgument, op, "entry %d has scheduled messages, which are not delivered while schedulerSupport is false", id)
 		}
-		c, err := ms.bin.restoreJobs(ctx, op, q)
-		return c, cmp.Or(err, ms.bin.checkRestored(op, q, c))
+		c, err := ms.bin.restoreJobs(ctx, op, &q.QueueInfo)
+		return c, cmp.Or(err, ms.bin.checkRestored(op, &q.QueueInfo, c))
 	}
-	if _, ok := binnedTopic(q); ok {
-		return ms.bin.restoreRetained(ctx, op, q)
+	if _, ok := binnedTopic(&q.QueueInfo); ok {
+		return ms.bin.restoreRetained(ctx, op, &q.QueueInfo)
 	}
-	box, err := ms.bin.restoreTarget(ctx, op, q)
+	box, err := ms.bin.restoreTarget(ctx, op, &q.QueueInfo)
 	if err != nil {
 		return Change{}, err
 	}
@@ -58,15 +58,15 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 			return back.change, err
 		}
 	}
-	if err := ms.bin.checkRestored(op, q, back.change); err != nil {
+	if err := ms.bin.checkRestored(op, &q.QueueInfo, back.change); err != nil {
 		return back.change, err
 	}
 	if back.review.DryRun {
 		back.review.Expected = back.change
 		return Change{}, back.review.proceed(int64(back.change.Done), false)
 	}
-	if q.Binned.How == store.HowRemoved {
-		return back.change, nil // further removals may use the entry; recycleBin.expiryLoop deletes it
+	if q.Binned.How.Collects() {
+		return back.change, nil // further messages may enter such a part; recycleBin.expiryLoop deletes it
 	}
 	var end store.Batch
 	end.DeleteIdle(q.ID)
@@ -160,17 +160,21 @@ type binRestore struct {
 	bulkOp
 	master *master
 	review *Review
-	from   *store.QueueInfo
+	from   *binEntry
+	boxes  []*mailbox // they stand in for the parts of from
 	target *mailbox
-	after  store.Pos // the last message that was restored or skipped
-	passed int       // messages up to after
+	walk   *binWalk
+	passed int // messages that were restored or skipped
 
 	mayRepeat bool // the target is a recreated subscription, which may have begun with other copies of the messages
 }
 
-func newBinRestore(review *Review, from *store.QueueInfo, target *mailbox) *binRestore {
+func newBinRestore(review *Review, from *binEntry, target *mailbox) *binRestore {
 	r := &binRestore{master: target.shard.master, review: review, from: from, target: target}
-	r.box, r.reason = &mailbox{id: from.ID, shard: target.shard}, ledger.Moved
+	for _, part := range from.parts {
+		r.boxes = append(r.boxes, &mailbox{id: part.ID, shard: target.shard})
+	}
+	r.box, r.reason, r.walk = r.boxes[0], ledger.Moved, from.walk(r.master.cfg.Store)
 	r.space.keepFree = binMinFreeSpace
 	if target.durable != nil && target.id != from.Binned.Queue {
 		info, ok := r.master.cfg.Store.Queue(target.id)
@@ -184,7 +188,7 @@ func (r *binRestore) step(ctx context.Context, op string) (more bool, err error)
 	if err := ctx.Err(); err != nil {
 		return false, &broker.Error{Kind: broker.KindInternal, Op: op, Detail: "interrupted before all messages were restored", Err: err}
 	}
-	list, err := r.box.walk().seek(r.after).page(moveBatchMessages, moveBatchBytes)
+	list, err := r.walk.peek(moveBatchMessages, moveBatchBytes)
 	if len(list) == 0 {
 		return false, err
 	}
@@ -197,7 +201,7 @@ func (r *binRestore) step(ctx context.Context, op string) (more bool, err error)
 	var moves []*dlqMove
 	for bodies := 0; len(list) > 0 && bodies < moveBatchBodyBytes; list = list[1:] {
 		st := &list[0]
-		if st.Locked || taken[st.Pos] {
+		if st.Locked || st.part == 0 && taken[st.Pos] {
 			r.pass(st)
 			r.change.Busy++
 			continue
@@ -234,7 +238,10 @@ func (r *binRestore) step(ctx context.Context, op string) (more bool, err error)
 }
 
 // pass makes the next step begin after st.
-func (r *binRestore) pass(st *store.Stored) { r.after, r.passed = st.Pos, r.passed+1 }
+func (r *binRestore) pass(st *binned) {
+	r.walk.pass(st)
+	r.passed++
+}
 
 // leaveRest counts the remaining messages without reading them.
 func (r *binRestore) leaveRest(cause string) {
@@ -243,12 +250,12 @@ func (r *binRestore) leaveRest(cause string) {
 }
 
 // moveOf returns the move that restores st. m is its decoded header.
-func (r *binRestore) moveOf(st *store.Stored, m *message.Message) *dlqMove {
+func (r *binRestore) moveOf(st *binned, m *message.Message) *dlqMove {
 	e := &queue.Entry{Place: storedPlace(st.Pos), Count: st.Count, Bare: st.BodySize > 0, Missing: st.BodySize}
-	if r.mayRepeat || st.Index < r.master.cfg.Store.TermIndex() || st.Seq > r.from.Last {
+	if r.mayRepeat || st.Index < r.master.cfg.Store.TermIndex() || st.Seq > r.from.parts[st.part].Last {
 		e.Count = max(e.Count, 1) // a consumer may have seen the message or a copy, or its count is still on its way
 	}
-	move := &dlqMove{box: r.box, fromBin: true, entry: e, msg: m, reason: r.reason, actor: r.actor, bulk: &r.bulkOp, to: dlqTarget{boxes: []*mailbox{r.target}}}
+	move := &dlqMove{box: r.boxes[st.part], fromBin: true, entry: e, msg: m, reason: r.reason, actor: r.actor, bulk: &r.bulkOp, to: dlqTarget{boxes: []*mailbox{r.target}}}
 	move.letter, move.header = r.master.identities.storedAsCopy(m, st.Header, r.target)
 	return move
 }
@@ -316,9 +323,15 @@ func (r *binRestore) propose(ctx context.Context, op string, batch *store.Batch,
 	return nil
 }
 
-// inUse returns the messages of list that a consumer has held since before the purge, or that an
+// inUse returns the messages of the first part that a consumer has held since before the purge, or that an
 // open transaction has acknowledged.
-func (r *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.Pos]bool, error) {
+func (r *binRestore) inUse(ctx context.Context, all []binned) (map[store.Pos]bool, error) {
+	var list []store.Stored
+	for i := range all {
+		if all[i].part == 0 {
+			list = append(list, all[i].Stored)
+		}
+	}
 	if r.from.Binned.How != store.HowPurged || r.from.Binned.Queue != r.target.id {
 		return r.master.orphanAcks.among(r.from.Binned.Queue, list), nil
 	}

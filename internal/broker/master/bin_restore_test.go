@@ -2,6 +2,8 @@ package master
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -463,4 +465,21 @@ func TestRestoreIntoAnMQTTSession(t *testing.T) {
 			c.expect("1")
 		})
 	}
+}
+
+func TestRestoreLeavesOverdueJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		for _, delay := range []int64{1000, 600_000} {
+			r.connect("").send(persistent(queueNamed("q"), fmt.Sprint(delay)).With("AMQ_SCHEDULED_DELAY", delay), nil)
+		}
+		r.must(r.b.RemoveJobs(WithReview(t.Context(), new(Review)), 0, math.MaxInt64))
+		time.Sleep(time.Minute)
+		r.restoreAll(Change{Done: 1, Left: 1})
+		synctest.Wait()
+		r.wantBodies("q")
+		r.must(errorOf(r.b.RestoreFromBin(WithReview(t.Context(), &Review{Force: true}), r.b.InBin()[0].ID)))
+		time.Sleep(time.Second)
+		r.wantBodies("q", "1000")
+	})
 }

@@ -18,6 +18,7 @@ import (
 //   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the
 //     request is forced or a subscription owner's.
 func (rb *recycleBin) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
+	defer rb.reportOneEntry(ReviewOf(ctx), x)
 	if x.reason != ledger.Purged {
 		x.box.emptying.Add(1)
 		defer x.box.emptying.Add(-1)
@@ -45,13 +46,25 @@ func (rb *recycleBin) binVolatile(ctx context.Context, op string, x *exit, propo
 	})
 }
 
+// reportOneEntry removes the further parts of the exit's entry from Review.Bin.
+func (rb *recycleBin) reportOneEntry(review *Review, x *exit) {
+	if len(review.Bin) < 2 {
+		return
+	}
+	if entry, ok := rb.entryWith(x.bin); ok {
+		for _, part := range entry.parts[1:] {
+			review.Bin = slices.DeleteFunc(review.Bin, func(id uint64) bool { return id == rb.master.queueNumber(part.ID) })
+		}
+	}
+}
+
 // moveVolatile moves the waiting non-persistent messages to the bin. If the mailbox has any, it
 // sets x.bin and x.mark.
 func (rb *recycleBin) moveVolatile(ctx context.Context, op string, x *exit, urgent bool) (err error) {
 	if x.box.stats.volatile.Load() <= 0 {
 		return nil
 	}
-	if x.bin, err = rb.find(ctx, x.box); err != nil {
+	if x.bin, err = rb.findVolatile(ctx, x); err != nil {
 		return err
 	}
 	defer rb.removals.release(x.bin)

@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,7 +30,7 @@ type Grouping string
 
 // The groupings.
 const (
-	BySimilarCause Grouping = "similar"     // the causes are equal, apart from words that contain a digit
+	BySimilarCause Grouping = "similar"     // the causes are equal, apart from words that contain a digit and are no status code
 	ByExactCause   Grouping = "exact"       // the causes are equal
 	ByDestination  Grouping = "destination" // the cause is ignored
 )
@@ -248,7 +250,7 @@ func (g *DeadLetterGroup) add(m *message.Message) {
 const lastTimestamp = 253_400_000_000_000
 
 // causePattern removes the parts of a cause that differ from message to message, such as times,
-// counts and ids. It replaces each word that contains a digit with "#". It also drops the long list
+// counts and ids. It replaces each word that contains a digit with "#", except for a status code. It also drops the long list
 // of settings that ActiveMQ's Java client puts before the application's exception.
 func causePattern(cause string) string {
 	const policy = "RedeliveryPolicy {"
@@ -268,7 +270,7 @@ func causePattern(cause string) string {
 		case end == at:
 			b.WriteByte(cause[at])
 			end++
-		case digit:
+		case digit && !isStatusCode(cause[:at], cause[at:end], cause[end:]):
 			b.WriteByte('#')
 		default:
 			b.WriteString(cause[at:end])
@@ -276,6 +278,26 @@ func causePattern(cause string) string {
 		at = end
 	}
 	return b.String()
+}
+
+// statusLabels are the texts after which a number names a kind of failure.
+var statusLabels = []string{"http", "status", "status code", "statuscode", "response code", "error code", "errorcode", "exit code", "errno", "sqlstate"}
+
+// isStatusCode reports whether a word of a cause is a code such as the 503 in "HTTP 503" and "503 Service Unavailable".
+func isStatusCode(before, word, after string) bool {
+	const longest, separators = len("ORA-00942"), " :=[(\"'"
+	if len(word) > longest {
+		return false
+	}
+	if n, err := strconv.Atoi(word); err == nil {
+		if phrase := http.StatusText(n); phrase != "" && strings.HasPrefix(strings.TrimLeft(after, separators), phrase) {
+			return true
+		}
+	}
+	before = strings.TrimRight(before, separators)
+	return strings.HasPrefix(word, "ORA-") || slices.ContainsFunc(statusLabels, func(label string) bool {
+		return strings.EqualFold(before[max(len(before)-len(label), 0):], label)
+	})
 }
 
 // isWordByte includes the hyphen, so that a UUID is one word.

@@ -148,7 +148,7 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 		return
 	}
 	if b.bin != 0 {
-		b.header = b.msg.AppendHeader(nil)
+		b.header = s.master.bin.header(b.bin, b.entry, b.msg)
 		if len(b.header) > store.MaxHeader {
 			s.keepInMailbox(&b, "the header is too long for the bin")
 			return

@@ -1,6 +1,8 @@
 package master
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -35,6 +37,7 @@ type exit struct {
 	toBin     bool
 	mark      queue.Place // a purge moves the non-persistent messages before this mark to bin
 	user      string      // recorded in the bin
+	wall      int64       // recorded in the bin; 0: the current time
 	onlyEmpty bool        // the store refuses the deletion if a message is pending
 	at        int64       // the time for the trace, if the caller has read the clock
 }
@@ -83,9 +86,9 @@ func (x *exit) logAll(b *store.Batch) {
 	case x.onlyEmpty:
 		b.DeleteIdle(id)
 	case x.toBin && purge:
-		b.Bin(id, store.HowPurged, x.user, x.box.shard.master.now())
+		b.Bin(id, store.HowPurged, x.user, cmp.Or(x.wall, x.box.shard.master.now()))
 	case x.toBin:
-		b.Bin(id, store.HowDeleted, x.user, x.box.shard.master.now())
+		b.Bin(id, store.HowDeleted, x.user, cmp.Or(x.wall, x.box.shard.master.now()))
 	case purge:
 		b.PurgeQueue(id)
 	default:

@@ -25,7 +25,7 @@ import (
 func TestOneExit(t *testing.T) {
 	removing := []string{"Remove", "Move", "Shift", "PurgeQueue", "DeleteQueue", "DeleteIdle", "Bin"}
 	allowed := map[string]string{
-		"bin_removal.go find Bin":                    "creates an empty bin entry",
+		"bin_removal.go create Bin":                  "creates an empty bin entry",
 		"bin_removal.go findForJobs Bin":             "creates an empty bin entry",
 		"handover_import.go importState DeleteQueue": "deletes the record of a handover",
 		"bin_removal.go findForJobs DeleteIdle":      "deletes the empty queue that names a bin entry",

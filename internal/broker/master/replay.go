@@ -264,6 +264,7 @@ func (ms *master) checkReplayTarget(r *Replay) error {
 	if err != nil {
 		return err
 	}
+	r.Creates = ms.queueCreatedBy(to)
 	stores := false
 	for _, l := range rt.legs {
 		switch {
@@ -271,9 +272,7 @@ func (ms *master) checkReplayTarget(r *Replay) error {
 		case l.to.Kind == message.Topic:
 			stores = stores || len(ms.registry.durablesOf(l.to.Name)) > 0
 		case l.to.Kind == message.Queue:
-			if stores = true; !ms.registry.has(l.to) {
-				r.Creates = l.to.String()
-			}
+			stores = true
 		}
 	}
 	if !stores {

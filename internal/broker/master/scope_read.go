@@ -204,7 +204,7 @@ func (s *Scope) Discarded(id uint64) (Discard, bool) {
 
 // source returns the destination whose permissions apply to a bin entry. Removed jobs can have any destination.
 func (d *Discard) source() message.Destination {
-	if d.Destination == asQueue(removedJobs) {
+	if d.Jobs {
 		return everything
 	}
 	return d.Destination
@@ -261,12 +261,7 @@ func (s *Scope) Trace(ctx context.Context, q *trace.Query) (trace.Trace, error) 
 	forbidden := func(e trace.Event) bool { return s.MayRead(e.Destination) != nil }
 	t.Events, t.Logged = slices.DeleteFunc(t.Events, forbidden), slices.DeleteFunc(t.Logged, forbidden)
 	events := slices.Concat(t.Events, t.Logged)
-	t.Copies = slices.DeleteFunc(t.Copies, func(c trace.StoredCopy) bool {
-		if c.Bin != 0 && c.Destination == asQueue(removedJobs) {
-			return s.MayRead(c.Message.Destination) != nil
-		}
-		return s.MayRead(c.Destination) != nil
-	})
+	t.Copies = slices.DeleteFunc(t.Copies, func(c trace.StoredCopy) bool { return s.MayRead(c.Destination) != nil })
 	t.Contexts = slices.DeleteFunc(t.Contexts, func(c trace.Context) bool {
 		hasEvent := slices.ContainsFunc(events, func(e trace.Event) bool { return e.MessageID == "" || e.MessageID == c.MessageID })
 		return !hasEvent && !slices.ContainsFunc(t.Copies, func(stored trace.StoredCopy) bool { return stored.Message.JMSMessageID() == c.MessageID })

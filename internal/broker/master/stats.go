@@ -92,6 +92,7 @@ type DestinationStats struct {
 	Durable     *store.Subscription // set for a durable subscription; read-only
 	User        string              // the owner of a durable subscription, if it has one
 	Active      bool                // the durable subscription has a consumer
+	Offline     time.Time           // the durable subscription has had no consumer at least since then; zero if it is active
 	Pending     uint64              // unacknowledged messages, on disk and in memory
 	Bytes       uint64              // bytes of the pending messages in the store
 	Spilled     uint64              // bytes of non-persistent messages on disk

@@ -85,6 +85,11 @@ func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bo
 	if q.Subscription != nil {
 		where.Destination = message.Topics(q.Subscription.Topic)
 	}
+	if holdsJobs(q) {
+		where.Destination = message.Destination{}
+	} else if topic, ok := binnedTopic(q); ok {
+		where.Destination = topic
+	}
 	if q.Binned != nil {
 		where.Bin = s.master.queueNumber(q.ID)
 	}
@@ -125,7 +130,7 @@ func (s *copySearch) consider(header []byte, c trace.StoredCopy) error {
 	if m == nil {
 		return err
 	}
-	if c.Message = m; c.Job != "" {
+	if c.Message = m; c.Destination.IsZero() { // a scheduled message
 		c.Destination = m.Destination
 	}
 	cause, _ := m.Property(propCause)

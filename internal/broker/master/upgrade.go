@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -35,6 +36,18 @@ func (u *formatUpgrade) raiseIfUpgraded() error {
 // edgesReportEarly reports whether all edges report their written bytes in steps that suit queue.MinByteBudget. Those
 // of release 0.4 take larger steps.
 func (u *formatUpgrade) edgesReportEarly() bool { return u.isRaised() }
+
+// volatileBin returns how the non-persistent messages of a purge or deletion enter the bin. Release 0.4 can only keep
+// them in an entry of their own.
+func (u *formatUpgrade) volatileBin(reason ledger.Reason) store.How {
+	switch {
+	case !u.isRaised():
+		return store.HowRemoved
+	case reason == ledger.Purged:
+		return store.HowPurgedVolatile
+	}
+	return store.HowDeletedVolatile
+}
 
 // isRaised reports whether the log has store.FormatLevel. It takes no lock.
 func (u *formatUpgrade) isRaised() bool {

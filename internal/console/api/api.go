@@ -89,6 +89,8 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 		}
 		if name := c.PathValue("name"); strings.ContainsRune(name, utf8.RuneError) {
 			c.SetPathValue("name", c.s.Written(c.destination()))
+		} else if _, dots, _ := strings.Cut(name, "://"); dots == "." || dots == ".." { // a browser cannot put these names into a path
+			c.SetPathValue("name", c.s.Typed(c.destination()).Name)
 		}
 		out, err = r.do(c)
 		return err

@@ -53,7 +53,7 @@ func TestBin(t *testing.T) {
 	}
 }
 
-// The non-persistent messages of a deleted subscription have their own entry, and the topic still exists.
+// The non-persistent messages of a deleted subscription count as deleted like the others, even if the subscription exists again.
 func TestOnlyAnAdminRestoresADeletedSubscription(t *testing.T) {
 	u := &user{station.New(t, master.Config{Bin: master.Bin{Keep: time.Hour}}), t}
 	subscribe := func() { u.want(204, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"news"}`) }
@@ -71,7 +71,8 @@ func TestOnlyAnAdminRestoresADeletedSubscription(t *testing.T) {
 		t.Fatalf("without the subscription: got %v, want status 403", err)
 	}
 	subscribe()
-	if c, err := operator.RestoreFromBin(t.Context(), l.Items[0].ID); c.Done != 1 || err != nil {
-		t.Errorf("with the subscription: %+v, %v", c, err)
+	if _, err := operator.RestoreFromBin(t.Context(), l.Items[0].ID); model.Status(err) != 403 {
+		t.Errorf("with the subscription: got %v, want status 403", err)
 	}
+	u.want(200, "POST", "/bin/"+l.Items[0].ID+"/restore", "")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // runBulkOp applies an operation to the selected messages of a queue. If hasTarget is set, it calls
@@ -27,6 +28,9 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, m
 		if err != nil {
 			return nil, fmt.Errorf("%w: invalid field \"to\": %w", model.ErrBad, err)
 		}
+		if err := c.checkNoPattern(c.s.Typed(to)); err != nil {
+			return nil, err
+		}
 		done, err = withTarget[0](c.Context(), c.PathValue("name"), sel, to)
 		return Change(done), err
 	}
@@ -35,6 +39,19 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, m
 	}
 	done, err = inPlace(c.Context(), c.PathValue("name"), sel)
 	return Change(done), err
+}
+
+// checkNoPattern refuses a target with wildcards, unless a queue has that name. The messages would not go to the
+// matching queues, as the user expects, but create a queue that is named like the pattern.
+func (c *call) checkNoPattern(to message.Destination) error {
+	b, err := c.broker()
+	if err != nil || to.Kind != message.Queue || !wildcard.IsPattern(to.Name) {
+		return err
+	}
+	if _, exists := b.Destination(to); !exists {
+		return fmt.Errorf("%w: %s has a wildcard: name one queue", model.ErrBad, to)
+	}
+	return nil
 }
 
 // selection validates and converts s. It rejects an empty selection, so that a mistake cannot

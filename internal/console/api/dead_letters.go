@@ -33,7 +33,7 @@ type DeadLetterGroup struct {
 
 var deadLetterRoutes = []route{
 	{"GET", "/queues/{name}/dead-letters", "group the messages of a dead letter queue by original destination and cause", model.Monitor, []parameter{
-		{"by", "string", "`similar` (the default) ignores the words of a cause that contain a digit, `exact` compares whole causes, and `destination` ignores the cause."},
+		{"by", "string", "`similar` (the default) ignores the words of a cause that contain a digit and are no status code, `exact` compares whole causes, and `destination` ignores the cause."},
 		{"group", "string", "Counts only the group with this id."},
 		browseParameters[0],
 		{"upTo", "string", "Ignores later messages. Pass the field `upTo` of the first response."},

@@ -77,7 +77,7 @@ func TestDeadLetterGroups(t *testing.T) {
 	u.deadLetter("bills", "HTTP 503")
 	u.Send(t, "ActiveMQ.DLQ", "sent directly")
 	u.wantGroups("by=destination", "6 queue://orders ", "1 queue://bills ", "1  ")
-	u.wantGroups("", "4 queue://orders HTTP #", "2 queue://orders no stock", "1 queue://bills HTTP #", "1  ")
+	u.wantGroups("", "3 queue://orders HTTP 503", "2 queue://orders no stock", "1 queue://orders HTTP 404", "1 queue://bills HTTP 503", "1  ")
 	exact := u.wantGroups("by=exact", "3 queue://orders HTTP 503", "2 queue://orders no stock", "1 queue://orders HTTP 404", "1 queue://bills HTTP 503", "1  ")
 	unavailable, noStock := exact.Items[0], exact.Items[1]
 	if !unavailable.Retryable || unavailable.Oldest.IsZero() || unavailable.Newest.Before(unavailable.Oldest) {

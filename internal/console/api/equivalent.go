@@ -69,6 +69,10 @@ var equivalents = map[string]Equivalent{
 	"GET /queues/{name}/count":            {Page: "browse.jsp"},
 	"GET /queues/{name}/dead-letters":     {Page: "browse.jsp"},
 	"GET /queues/{name}/messages/{place}": {Page: "message.jsp"},
+	"GET /bin/{id}/messages":              {Page: "browse.jsp"},
+	"GET /bin/{id}/messages/{place}":      {Page: "message.jsp"},
+	"GET /scheduled/messages":             {Page: "browse.jsp"},
+	"GET /scheduled/messages/{id}":        {Page: "message.jsp"},
 	"GET /trace":                          {Page: "message.jsp"},
 	"POST /trace/history":                 {Page: "message.jsp"},
 

@@ -51,6 +51,9 @@ func inQueue(m Message, s *model.Session, seen *master.Seen) Message {
 	if seen.Consumer != nil {
 		m.Consumer = s.Client(seen.Consumer.Conn().ID())
 	}
+	if seen.Job != nil {
+		m.Job = new(model.JobOf(seen.Job))
+	}
 	if !seen.Due.IsZero() {
 		m.RetryAt = new(seen.Due)
 	}

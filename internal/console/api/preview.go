@@ -65,8 +65,9 @@ var forceParameter = parameter{"force", "boolean", "If `true`, also changes an i
 // A Preview is what a request would do now.
 type Preview struct {
 	Expected  Change `json:"expected"`
-	Permanent bool   `json:"permanent"`       // the messages would be destroyed
-	Cause     string `json:"cause,omitempty"` // why messages would be left
+	Permanent bool   `json:"permanent"`         // the messages would be destroyed
+	Cause     string `json:"cause,omitempty"`   // why messages would be left
+	Creates   string `json:"creates,omitempty"` // the queue that a move or copy would create
 }
 
 // String describes the preview in one line.
@@ -75,7 +76,11 @@ func (p Preview) String() string {
 	if p.Permanent {
 		fate = "destroyed permanently"
 	}
-	return fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(master.Change(p.Expected), p.Cause))
+	text := fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(master.Change(p.Expected), p.Cause))
+	if p.Creates != "" {
+		text += "; " + p.Creates + " does not exist, and would be created"
+	}
+	return text
 }
 
 func (c *call) forced() bool { return c.URL.Query().Get("force") == "true" }
@@ -109,7 +114,7 @@ func withPreviews(all []route) []route {
 			if _, err := run(c, &review); !errors.Is(err, master.ErrDryRun) {
 				return nil, err
 			}
-			return Preview{Change(review.Expected), review.Permanent, review.Cause}, nil
+			return Preview{Change(review.Expected), review.Permanent, review.Cause, review.Creates}, nil
 		}})
 	}
 	return append(all, previews...)

@@ -28,8 +28,12 @@ func TestPreviewsChangeNothing(t *testing.T) {
 			{"POST", "/queues/q/move", `{"all":true,"to":"queue://old"}`}, {"POST", "/queues/q/copy", `{"all":true,"to":"topic://t"}`},
 			{"DELETE", "/subscriptions?client=c&name=s"}, {"DELETE", "/scheduled/ID:job-1"}, {"POST", entry + "/restore"}, {"DELETE", entry},
 		} {
+			want := api.Preview{Expected: api.Change{Done: 1}, Permanent: r[1] == entry}
+			if r[1] == "/queues/q/move" {
+				want.Creates = "queue://old"
+			}
 			var got api.Preview
-			if code := u.call(r[0], "/preview"+r[1], r[2], &got); code != 200 || got != (api.Preview{Expected: api.Change{Done: 1}, Permanent: r[1] == entry}) {
+			if code := u.call(r[0], "/preview"+r[1], r[2], &got); code != 200 || got != want {
 				t.Errorf("%s: %d %+v", r, code, got)
 			}
 		}

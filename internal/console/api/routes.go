@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
@@ -38,7 +38,7 @@ func init() { // an init function avoids an initialization cycle
 		{"GET", "/explain", "show the settings that apply to a destination and where they are configured", model.Monitor, []parameter{{"destination", "string", "`queue://NAME` or `topic://NAME`."}}, nil, console.Explanation{}, explain},
 
 		{"GET", "/destinations", "list all queues, topics and durable subscriptions without paging", model.Monitor, nil, nil, []console.Destination{}, func(c *call) (any, error) { return c.s.Everything() }},
-		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, parameter{"oldest", "boolean", "If `true`, includes the send time of each queue's first message."}), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
+		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, oldestParameter), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
 		{"POST", "/queues", "create a queue", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Queue) }},
 		{"GET", "/queues/{name}", "show a queue", model.Monitor, nil, nil, Destination{}, showDestination},
 		{"DELETE", "/queues/{name}", "delete a queue and its messages", model.Admin, nil, nil, nil, deleteDestination},
@@ -74,7 +74,7 @@ func init() { // an init function avoids an initialization cycle
 		{"GET", "/topics/{name}/consumers", "list the connected subscribers of a topic", model.Monitor, nil, nil, []Consumer{}, consumersOf},
 		{"POST", "/topics/{name}/messages", "send a message to a topic", model.Operator, nil, NewMessage{}, Sent{}, send},
 
-		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, listParameters, nil, List[Subscription]{}, paged((*master.Scope).DurablePage, subscriptionOf)},
+		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, append(listParameters[:3:3], sortParameter, oldestParameter), nil, List[Subscription]{}, listSubscriptions},
 		{"POST", "/subscriptions", "create a durable subscription", model.Admin, nil, NewSubscription{}, nil, subscribe},
 		{"DELETE", "/subscriptions", "delete a durable subscription and its pending messages", model.Admin, subscriptionParameters, nil, nil,
 			func(c *call) (any, error) {
@@ -85,7 +85,7 @@ func init() { // an init function avoids an initialization cycle
 		{"DELETE", "/connections/{id}", "close a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
 
 		{"GET", "/scheduled", "list scheduled messages", model.Monitor, []parameter{{"due", "integer", "The field `due` of the last item of the previous page, in milliseconds since 1970."}, {"id", "integer", "The field `id` of the last item of the previous page."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}, nil, []console.Job{}, scheduled},
-		{"PUT", "/scheduled/{id}", "change the due time of a scheduled message", model.Operator, nil, Time{}, nil, reschedule},
+		{"PUT", "/scheduled/{id}", "change the due time of a scheduled message", model.Operator, []parameter{{"force", "boolean", "If `true`, accepts a time in the past, which delivers the message at once."}}, Time{}, nil, reschedule},
 		{"DELETE", "/scheduled/{id}", "remove a scheduled message", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.RemoveJob(c.Context(), c.PathValue("id")) }},
 
 		{"GET", "/bin", "list the entries of the bin, newest first", model.Monitor, listParameters, nil, List[Discard]{}, bin},
@@ -101,7 +101,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, storedRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
 	routes = withPreviews(routes)
 }
 
@@ -149,23 +149,8 @@ func (c *call) list(k message.Kind) (any, error) {
 	}
 	all, total, err := c.s.Destinations(s, k)
 	l := pageOf(all, total, c.destinationWithSenders)
-	if c.FormValue("oldest") == "true" {
-		c.addOldest(all, l.Items)
-	}
+	c.addOldest(all, func(i int) **time.Time { return &l.Items[i].Oldest })
 	return l, err
-}
-
-// addOldest sets each item's Oldest field to the send time of the destination's first message.
-func (c *call) addOldest(all []master.DestinationStats, items []Destination) {
-	var lookups sync.WaitGroup
-	for i := range all {
-		if all[i].Pending > 0 {
-			lookups.Go(func() {
-				items[i].Oldest = messagejson.Time(c.s.Oldest(c.Context(), all[i].Destination).UnixMilli())
-			})
-		}
-	}
-	lookups.Wait()
 }
 
 func (c *call) create(k message.Kind) (any, error) {
@@ -197,7 +182,7 @@ func showDestination(c *call) (any, error) {
 		return nil, err
 	}
 	o := c.destinationWithSenders(&d)
-	o.Oldest = messagejson.Time(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
+	o.Oldest = c.oldest(&d)
 	return o, nil
 }
 
@@ -227,7 +212,10 @@ func (c *call) browseQuery() (q master.Question, err error) {
 	return q, err
 }
 
-func browse(c *call) (any, error) {
+func browse(c *call) (any, error) { return c.browseWith(c.page) }
+
+// browseWith returns the page of messages that read finds for the request's parameters.
+func (c *call) browseWith(read func(*master.Scope, master.Question) (master.Page, error)) (any, error) {
 	q, err := c.browseQuery()
 	if err != nil {
 		return nil, err
@@ -239,30 +227,42 @@ func browse(c *call) (any, error) {
 	q.UpTo = master.Place(c.FormValue("upTo"))
 	out := Messages{Items: []Message{}, Whole: c.wantsWhole()}
 	err = c.w.Browse(b.Budget(), func() (int, error) {
-		page, err := c.page(b, q)
+		page, err := read(b, q)
 		return out.fill(c.s, &page), err
 	})
 	return out, err
 }
 
 func showMessage(c *call) (any, error) {
-	b, err := c.broker()
-	if err != nil {
-		return nil, err
-	}
 	place := master.Place(c.PathValue("place"))
 	before, err := place.Before()
 	if err != nil {
 		return nil, err
 	}
+	return c.showFirst(func(b *master.Scope) (master.Page, error) {
+		page, err := c.page(b, master.Question{After: before, Most: 1})
+		there := len(page.Messages) > 0 && strings.HasPrefix(string(page.Messages[0].Place)+".", string(place)+".") // the suffix of a place is optional
+		if err == nil && !there {
+			err = fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
+		}
+		return page, err
+	})
+}
+
+// showFirst returns the whole first message of the page that find returns.
+func (c *call) showFirst(find func(*master.Scope) (master.Page, error)) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
 	var out any
 	err = c.w.Browse(b.Budget(), func() (kept int, err error) {
-		page, err := c.page(b, master.Question{After: before, Most: 1})
+		page, err := find(b)
 		if err != nil {
 			return 0, err
 		}
-		if len(page.Messages) == 0 || !strings.HasPrefix(string(page.Messages[0].Place)+".", string(place)+".") { // the suffix of a place is optional
-			return 0, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
+		if len(page.Messages) == 0 {
+			return 0, fmt.Errorf("%w: there is no such message", model.ErrMissing)
 		}
 		m := inQueue(messagejson.Of(page.Messages[0].Message), c.s, &page.Messages[0])
 		out = &m
@@ -313,6 +313,9 @@ func scheduled(c *call) (any, error) {
 	return c.s.Jobs(console.JobPlace{Due: int64(due), ID: uint64(id)}, limit)
 }
 
+// recentPast is how long a time still counts as the current one, because clocks differ and users omit the seconds.
+const recentPast = time.Minute
+
 func reschedule(c *call) (any, error) {
 	var t Time
 	if err := c.read(&t); err != nil {
@@ -320,6 +323,9 @@ func reschedule(c *call) (any, error) {
 	}
 	if t.At.IsZero() {
 		return nil, fmt.Errorf("%w: the field \"at\" is required", model.ErrBad)
+	}
+	if t.At.Before(c.s.Now().Add(-recentPast)) && !c.forced() {
+		return nil, fmt.Errorf("%w: %s has passed, so the message would be delivered at once: to do that, give the current time", model.ErrBad, t.At.Format(time.RFC3339))
 	}
 	return nil, c.s.Reschedule(c.Context(), c.PathValue("id"), t.At)
 }
@@ -335,9 +341,14 @@ func bin(c *call) (any, error) {
 	}
 	all := b.InBin()
 	slices.Reverse(all)
-	return listOf(all, s, discardOf, func(d *master.Discard) []string {
-		shown := discardOf(d)
-		return slices.DeleteFunc([]string{d.Destination.Name, shown.Client, shown.Subscription, d.User}, func(text string) bool { return text == "" })
+	return listOf(all, s, func(d *master.Discard) Discard { return discardOf(b, d) }, func(d *master.Discard) []string {
+		texts := []string{d.Destination.Name}
+		if d.Jobs {
+			texts[0] = model.OriginOf(d)
+		} else if d.Durable != nil {
+			texts = append(texts, d.Durable.Client, d.Durable.Name)
+		}
+		return slices.DeleteFunc(append(texts, d.User), func(text string) bool { return text == "" })
 	}), nil
 }
 

@@ -30,7 +30,8 @@ var (
 
 var searchRoutes = []route{
 	{"GET", "/messages", "search the messages of several queues, until a page has no next", model.Monitor,
-		slices.Concat([]parameter{{"queues", "string", "A pattern with ActiveMQ's wildcards, such as `orders.>`. The default selects all queues."}}, browseParameters), nil, Messages{}, searchMessages},
+		slices.Concat([]parameter{{"queues", "string", "A pattern with ActiveMQ's wildcards, such as `orders.>`. The default selects all queues."},
+			{"count", "boolean", "If `true`, returns the number of matches in each queue instead of the messages. Add up the pages."}}, browseParameters), nil, Messages{}, searchMessages},
 	{"GET", "/subscription/messages", "browse the messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, browseParameters, []parameter{upToParameter}), nil, Messages{}, browse},
 	{"GET", "/subscription/messages/{place}", "show a message of a durable subscription", model.Monitor, subscriptionParameters, nil, Message{}, showMessage},
 }
@@ -92,7 +93,7 @@ func searchMessages(c *call) (any, error) {
 		}
 	}
 	slices.Sort(names)
-	out, limit := Messages{Items: []Message{}, Whole: c.wantsWhole()}, cmp.Or(q.Most, model.StandardPage)
+	out, limit := Messages{Items: []Message{}, Whole: c.wantsWhole(), Counts: map[string]int{}}, cmp.Or(q.Most, model.StandardPage)
 	err = c.w.Browse(b.Budget(), func() (memory int, err error) {
 		began := time.Now()
 		for i, name := range names {
@@ -103,7 +104,7 @@ func searchMessages(c *call) (any, error) {
 			if q.After = ""; name == first {
 				q.After = place
 			}
-			page, err := b.Browse(c.Context(), name, q)
+			page, err := c.searchQueue(b, name, q, &out)
 			if _, exists := b.Destination(message.Destination{Kind: message.Queue, Name: name}); err != nil && (exists || broker.KindOf(err) == broker.KindNotMaster) {
 				return 0, err
 			}
@@ -122,6 +123,18 @@ func searchMessages(c *call) (any, error) {
 		return memory, nil
 	})
 	return result(out, err)
+}
+
+// searchQueue returns the matches in a part of one queue, or adds their number to out.
+func (c *call) searchQueue(b *master.Scope, name string, q master.Question, out *Messages) (master.Page, error) {
+	if c.FormValue("count") != "true" {
+		return b.Browse(c.Context(), name, q)
+	}
+	n, page, err := b.Count(c.Context(), name, q)
+	if n > 0 {
+		out.Counts[name] = n
+	}
+	return page, err
 }
 
 // searchCursor encodes the position of a search. A queue's name need not be valid UTF-8.

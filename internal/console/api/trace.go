@@ -120,7 +120,9 @@ func showSubscription(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return subscriptionOf(s), nil
+	out := subscriptionOf(s)
+	out.Oldest = c.oldest(s)
+	return out, nil
 }
 
 // subscription finds the durable subscription that the request's parameters name.

@@ -106,6 +106,8 @@ type Messages struct {
 	Whole   bool     `json:"whole,omitzero"` // confirms the parameter whole
 	Damaged Damaged  `json:"damaged,omitzero"`
 	Gaps    []string `json:"gaps,omitempty"` // describe the parts of the history that are missing
+
+	Counts map[string]int `json:"counts,omitempty"` // the matches by queue, instead of Items; see the parameter count
 }
 
 // Damaged lists the pending messages that a page omits, because no node has a good copy of them.
@@ -212,21 +214,26 @@ type Subscription struct {
 	InFlight int    `json:"inFlight"`
 	Dequeued uint64 `json:"dequeued"`
 
+	OfflineSince time.Time  `json:"offlineSince,omitzero"` // it may have been offline for longer, for example before a change of master
+	Oldest       *time.Time `json:"oldest,omitempty"`      // see Destination
+
 	Balance *console.Balance `json:"balance,omitempty"`
 }
 
 func subscriptionOf(d *master.DestinationStats) Subscription {
 	return Subscription{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, Owner: d.User, Shared: broker.IsShared(d.Durable), Active: d.Active, Messages: d.Pending, InFlight: d.InFlight, Dequeued: d.Dequeued,
-		Balance: model.BalanceOf(d.Balance)}
+		OfflineSince: d.Offline, Balance: model.BalanceOf(d.Balance)}
 }
 
 // A Discard is an entry of the bin: the messages that one operation purged, removed or deleted.
 type Discard struct {
 	ID           string    `json:"id"`
-	Destination  string    `json:"destination"`            // a queue, or the topic of a subscription
+	Destination  string    `json:"destination"`            // a queue, the topic of a subscription, or "scheduled messages"
+	Scheduled    bool      `json:"scheduled,omitempty"`    // the entry has scheduled messages
 	Client       string    `json:"client,omitempty"`       // the client id of a durable subscription
 	Subscription string    `json:"subscription,omitempty"` // the name of a durable subscription
 	How          string    `json:"how"`                    // purged, deleted or removed
+	Role         string    `json:"role"`                   // the role that may restore or delete the entry
 	User         string    `json:"user,omitempty"`
 	At           time.Time `json:"at"`
 	Until        time.Time `json:"until"` // when the entry expires; it is deleted earlier if its space is needed
@@ -234,8 +241,9 @@ type Discard struct {
 	Bytes        uint64    `json:"bytes"`
 }
 
-func discardOf(d *master.Discard) Discard {
-	o := Discard{ID: strconv.FormatUint(d.ID, 10), Destination: d.Destination.String(), How: d.How.String(), User: d.User, At: d.At, Until: d.Until, Messages: d.Messages, Bytes: d.Bytes}
+func discardOf(b *master.Scope, d *master.Discard) Discard {
+	o := Discard{ID: strconv.FormatUint(d.ID, 10), Destination: model.OriginOf(d), Scheduled: d.Jobs, How: d.How.String(), Role: model.RoleFor(b, d).String(),
+		User: d.User, At: d.At, Until: d.Until, Messages: d.Messages, Bytes: d.Bytes}
 	if d.Durable != nil {
 		o.Client, o.Subscription = d.Durable.Client, d.Durable.Name
 	}

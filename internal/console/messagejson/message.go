@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/codec/payload"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/amqp/mapping"
@@ -12,31 +13,32 @@ import (
 
 // A Message is the JSON form of a message. Of leaves out the fields that describe a place in a queue.
 type Message struct {
-	Place         string     `json:"place,omitzero"` // position in the queue; identifies the message in a selection
-	Queue         string     `json:"queue,omitzero"` // set by a search
-	ID            string     `json:"id"`
-	Destination   string     `json:"destination"`
-	Original      string     `json:"original,omitzero"` // the original destination
-	ReplyTo       string     `json:"replyTo,omitzero"`
-	CorrelationID string     `json:"correlationId,omitzero"`
-	Type          string     `json:"type,omitzero"`
-	Group         string     `json:"group,omitzero"`
-	GroupSequence int32      `json:"groupSequence,omitzero"`
-	User          string     `json:"user,omitzero"`
-	Sent          *time.Time `json:"sent,omitzero"`
-	Expires       *time.Time `json:"expires,omitzero"`
-	Priority      int        `json:"priority"`
-	Persistent    bool       `json:"persistent"`
-	Redelivered   bool       `json:"redelivered"`
-	Failures      int        `json:"failures"`          // failed deliveries
-	Consumer      string     `json:"consumer,omitzero"` // the consumer that holds the message, or has acknowledged it
-	RetryAt       *time.Time `json:"retryAt,omitzero"`  // the time of the next redelivery, if it is delayed
-	Consumed      *time.Time `json:"consumed,omitzero"` // set by the history, like Sender
-	Sender        string     `json:"sender,omitzero"`
-	Properties    Values     `json:"properties"`
-	Size          int        `json:"size"` // bytes of the stored body
-	Body          Body       `json:"body"`
-	Exact         Exact      `json:"exact,omitzero"`
+	Place         string       `json:"place,omitzero"` // position in the queue; identifies the message in a selection
+	Queue         string       `json:"queue,omitzero"` // set by a search
+	ID            string       `json:"id"`
+	Destination   string       `json:"destination"`
+	Original      string       `json:"original,omitzero"` // the original destination
+	ReplyTo       string       `json:"replyTo,omitzero"`
+	CorrelationID string       `json:"correlationId,omitzero"`
+	Type          string       `json:"type,omitzero"`
+	Group         string       `json:"group,omitzero"`
+	GroupSequence int32        `json:"groupSequence,omitzero"`
+	User          string       `json:"user,omitzero"`
+	Sent          *time.Time   `json:"sent,omitzero"`
+	Expires       *time.Time   `json:"expires,omitzero"`
+	Priority      int          `json:"priority"`
+	Persistent    bool         `json:"persistent"`
+	Redelivered   bool         `json:"redelivered"`
+	Failures      int          `json:"failures"`          // failed deliveries
+	Consumer      string       `json:"consumer,omitzero"` // the consumer that holds the message, or has acknowledged it
+	RetryAt       *time.Time   `json:"retryAt,omitzero"`  // the time of the next redelivery, if it is delayed
+	Consumed      *time.Time   `json:"consumed,omitzero"` // set by the history, like Sender
+	Sender        string       `json:"sender,omitzero"`
+	Job           *console.Job `json:"job,omitzero"` // the schedule of a scheduled message
+	Properties    Values       `json:"properties"`
+	Size          int          `json:"size"` // bytes of the stored body
+	Body          Body         `json:"body"`
+	Exact         Exact        `json:"exact,omitzero"`
 
 	memory int
 }

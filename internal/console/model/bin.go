@@ -10,8 +10,9 @@ import (
 )
 
 // withUser returns a context that carries the user's name, which the broker records in bin entries and in the trace.
+// It also carries a review, which gives the request a bin entry of its own.
 func (s *Session) withUser(ctx context.Context) context.Context {
-	return master.WithUser(ctx, s.User.Name)
+	return master.WithUser(master.WithReview(ctx, master.ReviewOf(ctx)), s.User.Name)
 }
 
 // RestoreFromBin restores purged, removed or deleted messages from the bin. If the restore has to
@@ -45,14 +46,27 @@ func (s *Session) changeBinEntry(do, id string, fn func(*master.Scope, uint64) e
 	if parseErr != nil || !exists {
 		return fmt.Errorf("%w: the bin has no entry %q", ErrMissing, id)
 	}
-	required, subject := Operator, d.Destination.String()
+	subject := OriginOf(&d)
 	if d.Durable != nil {
 		subject = "the subscription " + describeSubscription(d.Durable.Client, d.Durable.Name)
 	}
-	if d.How == store.HowDeleted || !originExists(b, &d) {
-		required = Admin
+	return s.changeAs(RoleFor(b, &d), do, fmt.Sprintf("%s: %d messages, %s", subject, d.Messages, d.How), func() error { return fn(b, d.ID) })
+}
+
+// OriginOf names the destination from which the messages of a bin entry came.
+func OriginOf(d *master.Discard) string {
+	if d.Jobs {
+		return "scheduled messages"
 	}
-	return s.changeAs(required, do, fmt.Sprintf("%s: %d messages, %s", subject, d.Messages, d.How), func() error { return fn(b, d.ID) })
+	return d.Destination.String()
+}
+
+// RoleFor returns the role that may restore or delete a bin entry.
+func RoleFor(b *master.Scope, d *master.Discard) Role {
+	if d.Jobs || d.How == store.HowDeleted || !originExists(b, d) {
+		return Admin
+	}
+	return Operator
 }
 
 // originExists reports whether the queue or durable subscription of a bin entry exists.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -61,16 +62,22 @@ func (m *Model) Jobs(after console.JobPlace, limit int) ([]console.Job, error) {
 		return nil, err
 	}
 	out := make([]console.Job, len(jobs))
-	for i, j := range jobs {
-		out[i] = console.Job{
-			Due: j.At.Due, ID: uint64(j.At.ID), Name: j.ID, At: time.UnixMilli(j.At.Due),
-			Destination: j.Message.Destination.String(), Bytes: j.BodySize, Cron: j.Asked.Cron, Left: j.Left,
-		}
-		if j.Asked.Period > 0 {
-			out[i].Period = (time.Duration(j.Asked.Period) * time.Millisecond).String()
-		}
+	for i := range jobs {
+		out[i] = JobOf(&jobs[i])
 	}
 	return out, nil
+}
+
+// JobOf describes the schedule of a message.
+func JobOf(j *master.Job) console.Job {
+	out := console.Job{
+		Due: j.At.Due, ID: uint64(j.At.ID), Name: j.ID, At: time.UnixMilli(j.At.Due),
+		Destination: j.Message.Destination.String(), Bytes: j.BodySize, Cron: j.Asked.Cron, Left: j.Left,
+	}
+	if j.Asked.Period > 0 {
+		out.Period = (time.Duration(j.Asked.Period) * time.Millisecond).String()
+	}
+	return out
 }
 
 // Transactions lists the XA transaction branches that are prepared, or that an operator has

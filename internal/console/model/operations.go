@@ -30,11 +30,17 @@ func (s *Session) onMaster(required Role, do, on string, fn func(*master.Scope) 
 
 // Typed normalizes a destination name that a user typed. It trims surrounding spaces, because
 // ActiveMQ's clients cannot address a name that has them. It also treats "queue://orders", the form
-// that users copy from the console, as the queue "orders", unless a destination is literally named
-// "queue://orders".
+// that users copy from the console, and STOMP's "/queue/orders" as the queue "orders", unless a
+// destination literally has that name.
 func (s *Session) Typed(d message.Destination) message.Destination {
 	d.Name = strings.TrimSpace(d.Name)
-	named, err := message.ParseDestination(d.Name)
+	text := d.Name
+	for _, kind := range []string{"queue", "topic"} {
+		if name, ok := strings.CutPrefix(d.Name, "/"+kind+"/"); ok {
+			text = kind + "://" + name
+		}
+	}
+	named, err := message.ParseDestination(text)
 	if err != nil || named.Name == d.Name || named.Kind.IsTemp() {
 		return d
 	}
@@ -262,8 +268,19 @@ func (s *Session) DropGroup(ctx context.Context, name, group string) (n int, err
 
 // Subscribe creates an inactive durable subscription.
 func (s *Session) Subscribe(ctx context.Context, sub store.Subscription) error {
-	sub.Topic = s.Typed(message.Destination{Kind: message.Topic, Name: sub.Topic}).Name
-	return s.onMaster(Admin, "create subscription", describeSubscription(sub.Client, sub.Name), func(b *master.Scope) error { return b.CreateDurable(ctx, sub) })
+	topic := s.Typed(message.Destination{Kind: message.Topic, Name: sub.Topic})
+	sub.Topic = topic.Name
+	return s.onMaster(Admin, "create subscription", describeSubscription(sub.Client, sub.Name), func(b *master.Scope) error {
+		switch {
+		case strings.TrimSpace(sub.Client) == "":
+			return fmt.Errorf("%w: the client id is blank", ErrBad)
+		case strings.TrimSpace(sub.Name) == "":
+			return fmt.Errorf("%w: the name of the subscription is blank", ErrBad)
+		case topic.Kind != message.Topic:
+			return fmt.Errorf("%w: %s is not a topic", ErrBad, topic)
+		}
+		return b.CreateDurable(ctx, sub)
+	})
 }
 
 // Unsubscribe deletes a durable subscription and its pending messages.

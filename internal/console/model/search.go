@@ -46,11 +46,32 @@ func Columns() []string { return slices.Sorted(maps.Keys(columns)) }
 
 // Destinations returns one page of the queues or topics, and the total number of
 // matches. Destinations with equal sort values are ordered by name.
-func (m *Model) Destinations(s Search, kind message.Kind) (part []master.DestinationStats, total int, err error) {
+func (m *Model) Destinations(s Search, kind message.Kind) ([]master.DestinationStats, int, error) {
+	return m.sortedPage(s, columns, func(b *master.Scope, l master.Listing) ([]master.Found, int) { return b.DestinationPage(kind, l) })
+}
+
+// subscriptionColumns is columns for durable subscriptions. Their order by name begins with the name of the topic.
+var subscriptionColumns = map[string]func(*master.DestinationStats) uint64{
+	"name": nil, "messages": columns["messages"], "inFlight": columns["inFlight"], "dequeued": columns["dequeued"],
+	"offline": func(d *master.DestinationStats) uint64 {
+		if d.Active {
+			return 0
+		}
+		return math.MaxInt64 - uint64(d.Offline.UnixMilli())
+	},
+}
+
+// Subscriptions is Destinations for the durable subscriptions.
+func (m *Model) Subscriptions(s Search) ([]master.DestinationStats, int, error) {
+	return m.sortedPage(s, subscriptionColumns, (*master.Scope).DurablePage)
+}
+
+func (m *Model) sortedPage(s Search, sortable map[string]func(*master.DestinationStats) uint64,
+	list func(*master.Scope, master.Listing) ([]master.Found, int)) (part []master.DestinationStats, total int, err error) {
 	order, descending := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
-	column, known := columns[order]
+	column, known := sortable[order]
 	if !known {
-		return nil, 0, fmt.Errorf("%w: cannot sort by %q: the columns are %s", ErrBad, order, strings.Join(Columns(), ", "))
+		return nil, 0, fmt.Errorf("%w: cannot sort by %q: the columns are %s", ErrBad, order, strings.Join(slices.Sorted(maps.Keys(sortable)), ", "))
 	}
 	b, err := m.Serving()
 	if err != nil {
@@ -60,7 +81,7 @@ func (m *Model) Destinations(s Search, kind message.Kind) (part []master.Destina
 	if column != nil || descending {
 		l.Offset, l.Limit = 0, math.MaxInt
 	}
-	found, total := b.DestinationPage(kind, l)
+	found, total := list(b, l)
 	switch {
 	case column != nil:
 		found = Part(sorted(found, column, descending), s)

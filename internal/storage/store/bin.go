@@ -17,7 +17,28 @@ const (
 	HowPurged  How = iota + 1 // all pending messages of a queue that still exists
 	HowDeleted                // deleted together with their queue
 	HowRemoved                // removed individually, with Shift
+
+	// Since level 8, these queues have the non-persistent messages of a purge or deletion.
+	HowPurgedVolatile
+	HowDeletedVolatile
 )
+
+// IsVolatile reports whether the queue has the non-persistent messages of a purge or deletion.
+func (h How) IsVolatile() bool { return h > HowRemoved }
+
+// Collects reports whether the queue begins empty, and accepts messages.
+func (h How) Collects() bool { return h >= HowRemoved }
+
+// Request returns HowPurged, HowDeleted or HowRemoved.
+func (h How) Request() How {
+	switch h {
+	case HowPurgedVolatile:
+		return HowPurged
+	case HowDeletedVolatile:
+		return HowDeleted
+	}
+	return h
+}
 
 func (h How) String() string {
 	switch h {
@@ -27,6 +48,8 @@ func (h How) String() string {
 		return "deleted"
 	case HowRemoved:
 		return "removed"
+	case HowPurgedVolatile, HowDeletedVolatile:
+		return h.Request().String() + " from memory"
 	}
 	return fmt.Sprintf("how(%d)", uint8(h))
 }
@@ -59,7 +82,7 @@ func decodeBinned(r *reader) *Binned {
 
 func (r *reader) how(lowest How) How {
 	h := How(r.Byte())
-	if h < lowest || h > HowRemoved {
+	if h < lowest || h > HowDeletedVolatile {
 		r.fail("%s", h)
 	}
 	return h
@@ -79,16 +102,19 @@ func (q *queueRecord) describeBin() string {
 }
 
 // Bin moves all pending messages of a queue to the bin in constant time. HowDeleted also deletes
-// the queue. HowRemoved moves nothing: it creates an empty queue in the bin, which Shift and
+// the queue. A reason that Collects moves nothing: it creates an empty queue in the bin, which Shift and
 // Enqueue can fill.
 //
 // Outcome.Bin is the ID of the queue in the bin, or 0 if there were no messages to keep. Shift
 // restores messages from that queue, and DeleteQueue deletes it. wall is the time in milliseconds
 // since 1970.
 func (b *Batch) Bin(q QueueID, how How, user string, wall int64) {
-	if how != HowPurged && how != HowDeleted && how != HowRemoved {
+	if how < HowPurged || how > HowDeletedVolatile {
 		b.invalid("unknown reason %d for the bin", how)
 		return
+	}
+	if how.IsVolatile() {
+		b.version = max(b.version, recordsVersion)
 	}
 	b.checkName(user)
 	w := zigzag(wall)
@@ -157,9 +183,9 @@ func (st *state) open(id QueueID) *queue {
 }
 
 // enqueueTarget returns the queue with the given ID if it accepts messages, or nil. Queues outside
-// the bin accept messages, and so do bin queues for removed messages.
+// the bin accept messages, and so do bin queues whose reason Collects.
 func (st *state) enqueueTarget(id QueueID) *queue {
-	if q := st.queues[id]; q != nil && (q.binned == nil || q.binned.How == HowRemoved) {
+	if q := st.queues[id]; q != nil && (q.binned == nil || q.binned.How.Collects()) {
 		return q
 	}
 	return nil
@@ -231,7 +257,7 @@ func (s *Store) applyBin(at wal.Index, o *op) Outcome {
 		out.Code = NoQueue
 	case o.how == HowDeleted && q.neededByBranch():
 		out.Code = Locked
-	case o.how == HowRemoved:
+	case o.how.Collects():
 		out.Bin = s.createBinQueue(q, o)
 	case q.depth == 0 && o.how == HowPurged:
 		return s.applyPurge(at, o)

@@ -111,7 +111,7 @@ const (
 	baseVersion    = 2 // needs no Level operation
 	branchVersion  = 3 // XA branches and the bin
 	wideVersion    = 7 // a message for more than MaxTargets queues
-	recordsVersion = 8 // cluster records, marks, notes and long selectors
+	recordsVersion = 8 // cluster records, marks, notes, long selectors and the volatile queues of the bin
 )
 
 var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion}

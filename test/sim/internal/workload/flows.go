@@ -261,7 +261,7 @@ func (f *flow) canceled() {
 		f.await(func() error { return f.checkBinnedJobs(jobs) })
 		f.whileDraining(func() {
 			f.eachInBin(func(entry api.Discard) {
-				if entry.Destination == binnedJobs {
+				if entry.Scheduled {
 					f.request("DELETE", "/bin/"+entry.ID, nil)
 				}
 			})
@@ -269,14 +269,11 @@ func (f *flow) canceled() {
 	})
 }
 
-// binnedJobs is the destination of the bin's entries for scheduled messages.
-const binnedJobs = "queue://scheduled,removed"
-
 // checkBinnedJobs returns an error unless the bin holds the given number of jobs.
 func (f *flow) checkBinnedJobs(want uint64) error {
 	var got uint64
 	f.eachInBin(func(entry api.Discard) {
-		if entry.Destination == binnedJobs {
+		if entry.Scheduled {
 			got += entry.Messages
 		}
 	})
@@ -402,7 +399,7 @@ func (f *flow) purged() {
 	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
 	restore := func() {
 		f.eachInBin(func(entry api.Discard) {
-			if entry.Destination != binnedJobs { // these belong to the flow canceled
+			if !entry.Scheduled { // these belong to the flow canceled
 				f.command("/bin/"+entry.ID+"/restore", nil)
 			}
 		})
