@@ -32,12 +32,14 @@ func TestBrowser(t *testing.T) {
 	page.Visit(consoles[master], "#/queues")
 	page.Press("New queue …")
 	page.Enter("name", "orders/<i>eu</i>")
+	page.Report("Created the queue")
 	page.See("td a", "orders/<i>eu</i>")
 	page.Click("td a")
 	page.See(".reason.empty", "no pending messages")
 	page.Press("Send …")
 	page.Until(`(e => e && (e.value = %s, true))(document.querySelector("dialog [name=properties]"))`, "rate:float=1.1")
 	page.Enter("text", body)
+	page.Report("Sent the message")
 	page.See(".preview", body)
 	page.See(".reason", "has no consumers")
 	page.Click("td a")
@@ -48,7 +50,7 @@ func TestBrowser(t *testing.T) {
 	page.Do(chromedp.NavigateBack())
 	page.Press("Remove …")
 	page.Confirm()
-	page.See("dialog h2", "1 processed")
+	page.See("dialog h2", "Removed 1 message")
 	page.Confirm()
 	page.See(".reason.empty", "no pending messages")
 
@@ -67,6 +69,7 @@ func TestBrowser(t *testing.T) {
 	}
 	page.Press("Roll back …")
 	page.Confirm()
+	page.Report("Rolled back")
 	page.See("td", "rolled back by an operator")
 
 	t.Log("messages that cannot be moved do not prevent moving the others")
@@ -77,12 +80,13 @@ func TestBrowser(t *testing.T) {
 		const error = "the operation is incomplete: some processed, 1000 skipped";
 		window.fetch = async (url, init) => {
 			if (url.includes("/count?")) return Response.json({messages: 1007});
+			if (url.includes("/preview/")) return Response.json({});
 			return url.includes("/move?") ? Response.json({error, done: parts.shift()}, {status: 409}) : real(url, init);
 		};
 	}`)
 	page.Press("Move …")
 	page.Enter("name", "elsewhere")
-	page.See("dialog p", "7 processed, 1000 skipped")
+	page.See("dialog", "Moved 7 of 1,007 messages to queue://elsewhere1000 skipped")
 	page.Confirm()
 	page.Click("td a")
 	page.See("td", "1234567890123456789")

@@ -52,14 +52,14 @@ func TestPagesGroupDeadLetters(t *testing.T) {
 	page.See("dialog h2", "Retry 500 messages")
 	deadLetter("late", "arrives while the dialog is open")
 	page.Confirm()
-	page.See("dialog h2", "500 processed")
+	page.See("dialog h2", "Returned 500 messages")
 	page.Confirm()
 	page.See(".tally", "Counted 4 message")
 	page.Click(`.dead-letters button[title^="Remove"]`)
 	page.See("dialog h2", "Remove 2 messages")
 	page.See("dialog p", "Original destination: orders. Cause: <i>no stock</i>")
 	page.Confirm()
-	page.See("dialog h2", "2 processed")
+	page.See("dialog h2", "Removed 2 messages")
 	for queue, want := range map[string]uint64{"orders": 500, "ActiveMQ.DLQ": 2} {
 		if d, _ := s.Broker.Destination(destination(queue)); d.Pending != want {
 			t.Errorf("%s has %d messages, want %d", queue, d.Pending, want)

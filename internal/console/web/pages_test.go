@@ -76,8 +76,7 @@ func TestPagesKeepToTheSelection(t *testing.T) {
 	page.Click("td.tick input")
 	page.Press("Remove …")
 	page.Confirm()
-	page.See("dialog h2", "1 processed")
-	page.Confirm()
+	page.Report("Removed 1 message")
 	page.See(".empty", "no messages found")
 	page.See(".meant", "all matching") // no warning, because the page itself removed the message
 }
@@ -88,7 +87,8 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	s.Send(t, "orders", "1")
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Press("Purge …")
-	page.See("dialog p", "cannot be restored. The bin cannot keep")
+	page.See("dialog p", "cannot be undone. The bin cannot keep")
+	page.Until(`!document.body.innerText.includes("force")`)
 	s.Send(t, "orders", "2")
 	page.Confirm()
 	page.See("dialog p", "now destroys 2 message")
@@ -96,6 +96,7 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	page.Until(`(document.querySelector("dialog button[value=yes]").dispatchEvent(new MouseEvent("click", {detail: 2, bubbles: true, cancelable: true})), true)`)
 	page.See("dialog[open] p", "now destroys 2 message")
 	page.Confirm()
+	page.Report("This removed 2 messages. This cannot be undone.")
 	page.See(".reason.empty", "")
 }
 
@@ -116,7 +117,7 @@ func TestPagesDeleteOnlyTheConfirmedMessagesOfTheBin(t *testing.T) {
 	page.See("dialog p", "deletes 1 message")
 	remove("2", "3")
 	page.Confirm()
-	page.See("tbody tr:only-child", "2")
+	page.See("tbody tr:only-child", "View 2")
 	if in := s.Broker.InBin(); len(in) == 0 || in[len(in)-1].Messages != 2 {
 		t.Errorf("in the bin: %+v", in)
 	}
@@ -145,16 +146,23 @@ func repair(page *window.Window, code string) {
 	switch code {
 	case "selector":
 		page.Press("Move …")
-		page.Enter("name", "elsewhere")
-		page.See("dialog h2", "2 processed")
-		page.Confirm()
+		page.Submit("name", "elsewhere")
+		page.Consent()
+		page.Report("Moved 2 messages")
 	case "transaction":
 		page.Click(".reason a")
 		page.Press("Commit …")
 		page.Confirm()
+		page.Report("Committed")
 		page.See("td", "committed by an operator")
+	case "paused":
+		page.Press("Resume the queue")
+		page.Report("Resumed")
 	default:
 		page.Click(".reason .actions button:enabled")
+		page.See("dialog h2", "Close the connection of")
+		page.Confirm()
+		page.Report("Closed the connection")
 		page.Absent(".reason." + code)
 	}
 }
@@ -203,9 +211,9 @@ func TestPagesKeepToTheSelectionAfterACopy(t *testing.T) {
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Click("td.tick input")
 	page.Press("Copy …")
-	page.Enter("name", "copies")
-	page.See("dialog h2", "1 processed")
-	page.Confirm()
+	page.Submit("name", "copies")
+	page.Consent()
+	page.Report("Copied 1 message to queue://copies")
 	if got, err := s.Broker.Remove(t.Context(), "orders", master.Selection{Most: 1}); got.Done != 1 {
 		t.Fatalf("%+v, %v", got, err)
 	}
@@ -223,9 +231,9 @@ func TestPagesMoveNoMoreThanWasConfirmed(t *testing.T) {
 		real(url, init).then(r => r.json()).then(found => Response.json({...found, messages: 1})) : real(url, init))(window.fetch), true)`)
 	page.Until(`(e => (e.click(), e.click(), true))([...document.querySelectorAll("main button")].find(e => e.textContent === "Move …"))`)
 	page.See("dialog h2", "Move 1 message of orders")
-	page.Enter("name", "other")
-	page.See("dialog h2", "1 processed")
-	page.Confirm()
+	page.Submit("name", "other")
+	page.Consent()
+	page.Report("Moved 1 message")
 	page.Absent("dialog") // the second click has opened none
 	page.See("tbody tr:only-child", "2")
 }

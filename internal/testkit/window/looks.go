@@ -16,13 +16,13 @@ func (w *Window) Look(theme string, width, height int64) {
 	w.send(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}})
 }
 
-// EveryLook shows the current page in both themes, at the width of a phone and of a desktop. It
+// EveryLook shows the current page in both themes, at the width of a phone, a laptop and a desktop. It
 // checks that neither the page nor a table overflows horizontally, and that no value is missing. If
 // QUORATE_PICTURES names a directory, EveryLook saves a screenshot of each look there.
 func (w *Window) EveryLook(name string) {
 	w.t.Helper()
 	for _, theme := range []string{"dark", "light"} {
-		for _, width := range []int64{390, 1180} {
+		for _, width := range []int64{390, 1024, 1280} {
 			w.Look(theme, width, 800)
 			w.Until(`getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128 === (%s === "dark")`, theme)
 			if dir := os.Getenv("QUORATE_PICTURES"); dir != "" {

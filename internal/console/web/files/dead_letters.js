@@ -3,8 +3,8 @@
 import { button, el, to } from "./dom.js";
 import { get } from "./api.js";
 import { count, moment } from "./format.js";
-import { ask } from "./dialog.js";
-import { act, confirmRemoval, inPortions } from "./act.js";
+import { act } from "./act.js";
+import { bulk } from "./bulk.js";
 import { table } from "./table.js";
 import { choice, twoLines } from "./parts.js";
 
@@ -126,19 +126,11 @@ export function deadLetterSection(path, changed) {
    * @param {Group} group
    */
   function apply(operation, group) {
-    return act(root, async (/** @type {(text: string) => void} */ say) => {
+    const text = `Original destination: ${originOf(group)}${group.subscription ? `, subscription ${group.subscription}` : ""}. Cause: ${causeOf(group)}`;
+    return act(root, (say) => bulk(path[1], operation, async () => {
       const found = await tally(path, { group: group.id, upTo }, (sum) => (say(`Counting: ${count(sum.scanned)} messages read …`), true));
-      const n = messagesOf(found.groups);
-      if (!n) {
-        recount();
-        throw new Error("The messages of this group are no longer in the queue.");
-      }
-      const text = `Original destination: ${originOf(group)}${group.subscription ? `, subscription ${group.subscription}` : ""}. Cause: ${causeOf(group)}`;
-      const what = `${count(n)} ${n === 1 ? "message" : "messages"} of ${path[1]}`, body = { deadLetterGroup: group.id, upTo: found.upTo };
-      const said = operation === "retry" ? await ask(`Retry ${what} (move back to the original destination)`, { text, action: "Retry" })
-        : await confirmRemoval(`Remove ${what}`, { method: "POST", path: [...path, operation], body, action: "Remove", text });
-      return said && inPortions([...path, operation], body, { n, portion, force: Boolean(said.force) }, say).finally(recount);
-    });
+      return { selection: { deadLetterGroup: group.id, upTo: found.upTo }, n: messagesOf(found.groups), text, portion };
+    }, say).finally(recount));
   }
 
   /**

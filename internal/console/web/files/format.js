@@ -5,6 +5,9 @@ const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
 export const count = (n) => whole.format(n ?? 0);
 
+/** counted(2, "message") is "2 messages". */
+export const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+
 /** 1,536 is "1.5 KiB". */
 export function bytes(n) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -34,3 +37,6 @@ export function moment(time) {
   const t = new Date(time);
   return new Date(t - t.getTimezoneOffset() * 60000).toISOString().slice(0, 19).replace("T", " ");
 }
+
+/** Converts the times in a text of the API, which are in UTC, to the reader's time zone. */
+export const localTimes = (text) => text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/g, (_, day, time) => moment(`${day}T${time}Z`));

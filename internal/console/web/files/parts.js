@@ -61,6 +61,21 @@ export function update(parent, ...children) {
 }
 
 /**
+ * Shows a text instead of a view while the view's subject does not exist. Only the title stays.
+ * @param {View} view its first child has the title
+ * @param {string} text
+ * @returns {View}
+ */
+export function orMissing({ root, refresh }, text) {
+  root.append(el("p", { class: "absence empty card" }, text));
+  const refreshOrHide = async () => {
+    const missing = await refresh().then(() => false, (e) => e.status === 404 || Promise.reject(e));
+    root.classList.toggle("missing-subject", missing);
+  };
+  return { root, refresh: refreshOrHide };
+}
+
+/**
  * Replaces a view that the user's role does not allow. It sends no request, because each refusal would be audited.
  * @param {string} title
  * @returns {View}

@@ -1,6 +1,7 @@
 // The errors of forms and filters, each beside the field that caused it.
 
 import { el } from "./dom.js";
+import { localTimes } from "./format.js";
 
 /** An error in the value of one field. */
 export class Invalid extends Error {
@@ -30,9 +31,10 @@ export class Doubtful extends Invalid {
 /** The words with which the API's errors refer to a field, by the field's name. The first match decides. */
 const mentions = Object.entries({
   selector: /selector/i, queues: /no queue matches/, priority: /priority/i, properties: /propert|JMS[A-Z]/,
-  client: /client id/i, topic: /topic|destination/i, name: /name|subscription/i,
+  client: /client id/i, topic: /topic|destination/i, destination: /destination/i, name: /name|subscription|:\/\/|moved|copied/i,
 });
 
+const errorKind = /^(bad request|not found|[a-z ]+: (invalid (argument|destination|selector)|not found|in use)): /;
 const forceHint = /; --force \(force=true in the API\)[^;,]*|: --force [^;,]*/g;
 
 /** @param {string} text of the API */
@@ -43,7 +45,7 @@ export const isForcible = (text) => text.includes("--force");
  * @param {string} text
  */
 export function sentence(text) {
-  const plain = text.replace(forceHint, "").replace(/^(bad request|not found): /, "");
+  const plain = localTimes(text).replace(forceHint, "").replace(errorKind, "");
   const beginsWithName = /^\S*[:.]\S/.test(plain);
   return (beginsWithName ? plain : plain.charAt(0).toUpperCase() + plain.slice(1)) + (/[.?!…]$/.test(plain) ? "" : ".");
 }

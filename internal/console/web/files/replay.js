@@ -2,7 +2,7 @@
 
 import { button, el } from "./dom.js";
 import { ask as call, get, remove } from "./api.js";
-import { count, moment } from "./format.js";
+import { count, localTimes, moment } from "./format.js";
 import { ask } from "./dialog.js";
 import { act } from "./act.js";
 
@@ -33,21 +33,23 @@ async function throughFailover(path, body) {
 const periodOf = (r) => `consumed from ${moment(r.from)} until ${moment(r.until)}`;
 
 /** @param {Replay} r */
-const omissionsOf = (r) => [...(r.gaps ?? []), ...(r.unrouted ? [`No routing rule of ${r.target} selects ${count(r.unrouted)} of the messages.`] : [])];
+const omissionsOf = (r) => [...(r.gaps ?? []).map(localTimes), ...(r.unrouted ? [`No routing rule of ${r.target} selects ${count(r.unrouted)} of the messages.`] : [])];
 
 /**
  * Asks for the target, counts the messages, and asks for confirmation.
  * @param {Record<string, any>} selection
- * @param {(text: string) => void} say
  * @returns {Promise<Record<string, any> | null>} the confirmed request
  */
-async function confirm(selection, say) {
+async function confirm(selection) {
   const own = selection.queue ? "this queue" : "only this subscription";
-  const said = await ask("Replay the matching messages", { fields: [{ name: "to", label: `Another queue or topic://NAME (leave empty for ${own})` }], action: "Count" });
-  if (!said) return null;
-  say("Counting …");
-  const request = { ...selection, to: said.to.trim() || undefined };
-  const r = await throughFailover(["preview", "replays"], { ...request, unfinished: "restart" });
+  const fields = [{ name: "to", label: `Another queue or topic://NAME (leave empty for ${own})` }];
+  const counted = await ask("Replay the matching messages", { fields, action: "Count", submit: async ({ to }, { say }) => {
+    say("Counting …");
+    const request = { ...selection, to: to.trim() || undefined };
+    return { request, r: await throughFailover(["preview", "replays"], { ...request, unfinished: "restart" }) };
+  } });
+  if (!counted) return null;
+  const { request, r } = counted;
   if (!r.total) throw new Error(["No consumed messages match.", ...omissionsOf(r)].join(" "));
   const unfinished = (await get(["replays"])).some((/** @type {Replay} */ o) => ["source", "target", "selector", "correlationId"].every((key) => o[key] === r[key]));
   if (unfinished) throw new Error("A replay with the same filters and target is unfinished. Continue or abandon it first.");
@@ -84,9 +86,10 @@ export function replaySection(source) {
   /** @param {Replay} r */
   function card(r) {
     const filters = { selector: r.selector, correlationId: r.correlationId };
-    const abandon = async () => {
-      if (await ask("Abandon the replay?", { text: "The messages that it has sent stay in their target. A new replay would send them again.", action: "Abandon", danger: true })) await remove(["replays", r.id]);
-    };
+    const abandon = () => ask("Abandon the replay?", {
+      text: "The messages that it has sent stay in their target. A new replay would send them again.", action: "Abandon", danger: true,
+      submit: () => remove(["replays", r.id]).then(() => `Abandoned the replay to ${r.target}`),
+    });
     return el("div", { class: "card" },
       el("p", {}, `Replay to ${r.target} of the messages ${periodOf(r)} `, el("small", {}, Object.values(filters).filter(Boolean).join(", "))),
       el("progress"),
@@ -97,7 +100,7 @@ export function replaySection(source) {
   }
 
   /**
-   * Begins or resumes a replay, and returns the text of its result.
+   * Begins or resumes a replay, and returns its result.
    * @param {Record<string, any>} request
    */
   async function run(request) {
@@ -116,14 +119,14 @@ export function replaySection(source) {
     if (!r.done) return `Stopped after ${count(r.sent)} of ${count(r.total)} messages`;
     if (r.total) await remove(["replays", r.id]);
     const result = `${count(r.sent)} message(s) sent to ${r.target}`;
-    if (omissionsOf(r).length) throw new Error(`${result}, but the replay is incomplete. ${omissionsOf(r).join(" ")}`);
+    if (omissionsOf(r).length) return { title: `${result}, but the replay is incomplete`, text: omissionsOf(r).join(" ") };
     return result;
   }
 
   /** @param {Record<string, string>} filters */
-  const begin = (filters) => act(root, async (/** @type {(text: string) => void} */ say) => {
+  const begin = (filters) => act(root, async () => {
     if (!filters.from) throw new Error("Choose the beginning of the period first.");
-    const request = await confirm({ ...source, ...filters }, say);
+    const request = await confirm({ ...source, ...filters });
     return request && run(request);
   });
 

@@ -1,11 +1,14 @@
 import { el, visible } from "./dom.js";
 
+/** @typedef {{label: string, value: (item: any) => any, cell?: (item: any) => Node, number?: boolean, nowrap?: boolean, sort?: string}} Column */
+
 const longest = 300; // characters of a cell
+const longWord = /\S{29}/; // only such a word may break, because a browser would otherwise narrow any column to a few letters
 
 /**
  * A table that is filled again and again. Cells that stay the same are not touched, so that focus,
  * marked text and ticks stay where they are.
- * @param {{label: string, value: (item: any) => any, cell?: (item: any) => Node, number?: boolean, sort?: string}[]} columns
+ * @param {Column[]} columns
  * @param {{key: (item: any) => string, empty: string, ticks?: boolean, onsort?: (column: string) => void, sorted?: () => string}} options
  */
 export function table(columns, { key, empty, ticks, onsort, sorted }) {
@@ -28,8 +31,8 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
 
   function row(item) {
     const id = key(item);
-    const cells = columns.map((c) => el("td", { class: c.number && "number", "data-label": c.label }));
-    const box = ticks && el("input", { type: "checkbox", "aria-label": "Select this row", onchange: () => {
+    const cells = columns.map((c) => el("td", { class: c.number ? "number" : c.nowrap && "nowrap", "data-label": c.label }));
+    const box = ticks && el("input", { type: "checkbox", checked: ticked.has(id), "aria-label": "Select this row", onchange: () => {
       box.checked ? ticked.add(id) : ticked.delete(id);
       changed();
     } });
@@ -53,10 +56,11 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
         if (i in r.seen && r.seen[i] === value) return;
         r.seen[i] = value;
         r.cells[i].replaceChildren(c.cell ? c.cell(item) : visible(value ?? "", longest));
+        r.cells[i].classList.toggle("long", longWord.test(r.cells[i].textContent));
       });
       if (body.children[at] !== r.tr) body.insertBefore(r.tr, body.children[at] ?? null);
     });
-    if (all) all.checked = items.length > 0 && ticked.size === items.length;
+    if (all) all.checked = items.length > 0 && items.every((item) => ticked.has(key(item)));
     nothing.textContent = empty;
     nothing.hidden = items.length > 0;
     columns.forEach((c, i) => {
@@ -65,5 +69,19 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
       order ? heads[i].setAttribute("aria-sort", order) : heads[i].removeAttribute("aria-sort");
     });
   }
-  return { root, fill, ticked };
+
+  /** Removes the rows until the next fill. Their ticks remain, so a selection can span pages. */
+  function clear() {
+    rows.clear();
+    body.replaceChildren();
+    nothing.textContent = "Loading …";
+    nothing.hidden = false;
+  }
+
+  function untick() {
+    ticked.clear();
+    for (const box of root.querySelectorAll("input")) box.checked = false;
+    changed();
+  }
+  return { root, fill, clear, ticked, untick };
 }

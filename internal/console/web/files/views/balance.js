@@ -2,24 +2,16 @@
 
 import { button, el, to } from "../dom.js";
 import { get } from "../api.js";
+import { age, count } from "../format.js";
 import { act } from "../act.js";
 import { download } from "../download.js";
 import { balanceSection } from "../balance.js";
+import { orMissing, tile, update } from "../parts.js";
 import { policySection } from "../policy.js";
 import { messageSearch } from "./search.js";
+import { deleteButton, offlineFor, stateOf } from "./subscribers.js";
 
 /** @typedef {{root: HTMLElement, refresh: () => Promise<void>}} View */
-
-/**
- * @param {HTMLElement} list the link to the list that the page belongs to
- * @param {string} title
- * @param {() => Promise<{balance: import("../balance.js").Balance}>} read
- * @returns {View}
- */
-function page(list, title, read) {
-  const balance = balanceSection();
-  return { root: el("section", {}, el("h1", {}, list, " / ", title), balance.root), refresh: async () => balance.fill((await read()).balance) };
-}
 
 /**
  * The page of a topic.
@@ -27,11 +19,11 @@ function page(list, title, read) {
  * @returns {View}
  */
 export function topic([, name]) {
-  const view = page(el("a", { href: to(["topics"]) }, "Topics"), name, () => get(["topics", name]));
-  view.root.append(el("p", {}, el("small", {}, "A topic counts one message for each subscription that received a copy. Subscriptions with a wildcard are not included.")));
-  const policy = policySection("topic://" + name);
-  view.root.append(policy.root);
-  return { root: view.root, refresh: async () => void (await Promise.all([view.refresh(), policy.refresh()])) };
+  const [balance, policy] = [balanceSection(), policySection("topic://" + name)];
+  const root = el("section", {}, el("h1", {}, el("a", { href: to(["topics"]) }, "Topics"), " / ", name), balance.root,
+    el("p", {}, el("small", {}, "A topic counts one message for each subscription that received a copy. Subscriptions with a wildcard are not included.")), policy.root);
+  const refresh = async () => void (await Promise.all([get(["topics", name]).then((t) => balance.fill(t.balance)), policy.refresh()]));
+  return orMissing({ root, refresh }, "This topic does not exist.");
 }
 
 /**
@@ -42,9 +34,21 @@ export function topic([, name]) {
  */
 export function subscription(path, query) {
   const name = path[1], client = query.client ?? "";
-  const view = page(el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), client ? `${name} (client ${client})` : name, () => get(["subscription"], { client, name }));
+  const [tiles, balance] = [el("div", { class: "tiles" }), balanceSection()];
   const messages = messageSearch(path, query, { route: ["subscription", "messages"], fixed: { client, name }, link: (m) => to([...path, m.place], { client }) });
-  const save = () => act(view.root, (/** @type {(text: string) => void} */ say) => download(name, ["subscription", "messages"], { client, name, ...messages.search() }, say));
-  view.root.append(el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages"), button("Download", save)), messages.root);
-  return { root: view.root, refresh: async () => void (await Promise.all([view.refresh(), messages.refresh()])) };
+  const save = () => act(root, (say) => download(name, ["subscription", "messages"], { client, name, ...messages.search() }, say));
+  /** @type {HTMLElement} */
+  const root = el("section", {},
+    el("div", { class: "bar" }, el("h1", {}, el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), " / ", client ? `${name} (client ${client})` : name),
+      deleteButton(() => root, { client, name }, to(["subscriptions"]))),
+    tiles, balance.root,
+    el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages"), button("Download", save)), messages.root);
+
+  async function refresh() {
+    const s = await get(["subscription"], { client, name });
+    update(tiles, tile("State", stateOf(s), offlineFor(s)), tile("Topic", s.topic, s.selector),
+      tile("Pending messages", count(s.messages), `${count(s.inFlight)} in flight`), tile("Oldest message", age(s.oldest) || "–"));
+    await Promise.all([balance.fill(s.balance), messages.refresh()]);
+  }
+  return orMissing({ root, refresh }, "This subscription does not exist. If it was deleted, its messages may be in the bin.");
 }

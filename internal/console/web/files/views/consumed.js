@@ -1,13 +1,13 @@
 // The consumed messages of a queue or a durable subscription.
 
 import { button, el, to } from "../dom.js";
-import { bytes, moment } from "../format.js";
+import { moment } from "../format.js";
 import { act } from "../act.js";
 import { download } from "../download.js";
-import { preview } from "../messages.js";
+import { contentColumns, filterInputs, filters } from "../message_list.js";
 import { hint } from "../parts.js";
 import { replaySection } from "../replay.js";
-import { filterInputs, filters, pagedSearch } from "./search.js";
+import { pagedSearch } from "./search.js";
 
 const defaultPeriod = 3600 * 1000; // milliseconds
 
@@ -26,11 +26,8 @@ export default function consumed(path, query) {
     fields: [time("from", "From", query.from ?? new Date(Date.now() - defaultPeriod).toISOString()), time("until", "until", query.until),
       ...filterInputs({ correlationId: filters.correlationId, selector: filters.selector }, query)],
     columns: [
-      { label: "Consumed", value: (m) => moment(m.consumed) },
-      { label: "Message ID", value: (m) => m.id, cell: (m) => el("a", { href: to(["trace"], { id: m.id }) }, m.id) },
-      { label: "Correlation ID", value: (m) => m.correlationId },
-      { label: "Body", value: (m) => preview(m.body), cell: (m) => el("span", { class: "preview" }, preview(m.body)) },
-      { label: "Size", number: true, value: (m) => bytes(m.size) },
+      { label: "Consumed", nowrap: true, value: (m) => moment(m.consumed) },
+      ...contentColumns((m) => to(["trace"], { id: m.id })),
       { label: "Consumer", value: (m) => m.consumer },
     ],
   });
@@ -42,6 +39,5 @@ export default function consumed(path, query) {
       button("Replay …", () => replays.begin(list.search()), { role: "operator" })),
     hint("The history has the persistent messages that consumers have acknowledged. A download or a replay takes all that match the search."),
     replays.root, list.root);
-  replays.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
   return { root, refresh: async () => void (await Promise.all([list.refresh(), replays.refresh()])) };
 }

@@ -1,29 +1,46 @@
 import { el, to } from "../dom.js";
 import { get } from "../api.js";
 import { bytes, moment } from "../format.js";
+import { orMissing } from "../parts.js";
 import { typed } from "../values.js";
 
+/**
+ * Returns the route of a message, and the links to the lists that it belongs to.
+ * @param {string[]} path of the view
+ * @param {string} client of a subscription
+ * @returns {{route: string[], query?: Record<string, string>, parents: [string, string][]}}
+ */
+function locate([kind, name, place], client) {
+  const parents = (all, one) => [[all, to([kind])], [one, to([kind, name], { client })]];
+  switch (kind) {
+    case "scheduled": return { route: [kind, "messages", name], parents: [["Scheduled messages", to([kind])]] };
+    case "subscriptions": return { route: ["subscription", "messages", place], query: { client, name }, parents: parents("Durable subscribers", name) };
+    case "bin": return { route: [kind, name, "messages", place], parents: parents("Bin", `entry ${name}`) };
+    default: return { route: [kind, name, "messages", place], parents: parents("Queues", name) };
+  }
+}
+
 /** One message, with its body as text, JSON, XML or hex. */
-export default function message([kind, name, place], { client = "" }) {
-  const root = el("section", {});
-  const inQueue = kind === "queues";
+export default function message(path, { client = "" }) {
+  const { route, query, parents } = locate(path, client);
+  const content = el("div");
+  const root = el("section", {}, el("h1", {}, parents.flatMap(([label, href]) => [el("a", { href }, label), " / "]), "message"), content);
   async function refresh() {
-    if (root.childElementCount) return; // it does not change
-    const m = await (inQueue ? get([kind, name, "messages", place]) : get(["subscription", "messages", place], { client, name }));
+    if (content.childElementCount) return; // it does not change
+    const m = await get(route, query);
     const row = ([name, value]) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, String(value)));
     const property = ({ name, type, text }) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, text), el("td", {}, el("small", {}, type)));
     const headers = { JMSMessageID: m.id, JMSDestination: m.destination, "Original destination": m.original, JMSTimestamp: moment(m.sent), JMSExpiration: moment(m.expires), JMSPriority: m.priority,
       JMSDeliveryMode: m.persistent ? "PERSISTENT" : "NON_PERSISTENT", JMSReplyTo: m.replyTo, JMSCorrelationID: m.correlationId, JMSType: m.type, JMSXGroupID: m.group, JMSXUserID: m.user,
-      JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "In flight to": m.consumer, Size: bytes(m.size) };
-    root.replaceChildren(
-      el("h1", {}, el("a", { href: to([kind]) }, inQueue ? "Queues" : "Durable subscribers"), " / ", el("a", { href: to([kind, name], { client }) }, name), " / message"),
+      JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "In flight to": m.consumer, "Job ID": m.job?.name, "Next delivery": moment(m.job?.at), Size: bytes(m.size) };
+    content.replaceChildren(
       el("p", {}, el("a", { href: to(["trace"], { id: m.id }) }, "Trace this message")),
       el("div", { class: "two" },
         el("div", {}, el("h2", {}, "Headers"), el("table", { class: "facts" }, Object.entries(headers).filter(([, v]) => v !== "" && v != null).map(row))),
         el("div", {}, el("h2", {}, "Properties"), el("table", { class: "facts" }, Object.entries(m.properties).map(typed).map(property)), !Object.keys(m.properties).length && el("p", { class: "empty" }, "None."))),
       body(m.body));
   }
-  return { root, refresh };
+  return orMissing({ root, refresh }, "This message is no longer here.");
 }
 
 function body(b) {
@@ -41,9 +58,18 @@ function body(b) {
       shown.textContent = `The body is not valid ${name}.`;
     }
   }
-  const first = base64 ? "Hex" : /^\s*[[{]/.test(text) ? "JSON" : "Text";
+  const first = base64 ? "Hex" : isJSON(text) ? "JSON" : "Text";
   show(first, ways[first]);
   return el("div", {}, el("h2", {}, `Body (${b.kind})`), el("div", { class: "bar" }, buttons), shown);
+}
+
+/** Reports whether a text is a JSON object or array. */
+function isJSON(text) {
+  try {
+    return /^\s*[[{]/.test(text) && Boolean(JSON.parse(text));
+  } catch {
+    return false;
+  }
 }
 
 /** JSON with a line for each value. The values keep their spelling, because JavaScript would round long numbers. */

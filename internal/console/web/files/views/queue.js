@@ -1,7 +1,9 @@
 import { button, el } from "../dom.js";
-import { get, post, remove } from "../api.js";
+import { get, post } from "../api.js";
 import { age, bytes, count, moment } from "../format.js";
-import { act, discard } from "../act.js";
+import { act } from "../act.js";
+import { orMissing } from "../parts.js";
+import { discard } from "../removal.js";
 import { table } from "../table.js";
 import { deadLetterSection } from "../dead_letters.js";
 import { policySection } from "../policy.js";
@@ -10,6 +12,7 @@ import { sendTo } from "../send.js";
 import { messages } from "../messages.js";
 import { balanceSection } from "../balance.js";
 import { historySection, messageCharts } from "../history.js";
+import { closeConnection } from "./connections.js";
 
 const rates = new Rates();
 
@@ -19,7 +22,7 @@ export default function queue([, name], query) {
   const badges = el("span");
   const tiles = el("div", { class: "tiles" });
   const why = el("div", { class: "why" });
-  const pause = button("", () => act(root, async () => void (await post([...path, paused ? "resume" : "pause"]))), { role: "operator" });
+  const pause = button("", () => setPaused(!paused), { role: "operator" });
   let paused = false;
   const consumers = table([
     { label: "Consumer", value: (c) => c.id },
@@ -38,29 +41,32 @@ export default function queue([, name], query) {
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", name, " ", badges),
       button("Send …", () => sendTo(root, path), { role: "operator" }), pause,
       button("Purge …", purge, { role: "operator", danger: true }), button("Delete …", drop, { role: "admin", danger: true })),
-    tiles, el("h2", {}, "Diagnosis"), why, charts.root, el("h2", {}, "Consumers"), consumers.root, balance.root, content.root);
-  content.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
+    tiles, el("h2", {}, "Diagnosis"), why, content.root, el("h2", {}, "Consumers"), consumers.root, charts.root, balance.root);
 
   const deadLetters = deadLetterSection(path, () => root.dispatchEvent(new Event("now")));
   const policy = policySection("queue://" + name);
   tiles.after(deadLetters.root);
-  content.root.before(policy.root);
+  root.append(policy.root);
 
   function purge() {
-    return discard(root, `Purge ${name}?`, { method: "POST", path: [...path, "purge"], action: "Purge" });
+    return discard(root, `the queue ${name}`, { method: "POST", path: [...path, "purge"], action: "Purge" });
   }
   function drop() {
-    return discard(root, `Delete ${name}?`, { method: "DELETE", path, action: "Delete" }, () => {
-      location.hash = "#/queues";
-    });
+    return discard(root, `the queue ${name}`, { method: "DELETE", path, action: "Delete", next: "#/queues" });
+  }
+  function setPaused(wanted) {
+    const result = wanted ? { title: `Paused the queue ${name}`, text: "Its consumers get no messages until you resume it." } : `Resumed the queue ${name}`;
+    return act(root, () => post([...path, wanted ? "pause" : "resume"]).then(() => result));
   }
 
   /** What helps against a reason, where the console can do it. */
-  function remedies(r) {
-    const press = (label, work, options) => button(label, () => act(root, work), options);
-    const end = (id) => press(`Close connection ${short(id)}`, () => remove(["connections", id]), { role: "admin", danger: true });
+  function remedies(r, clients) {
+    const end = (id) => {
+      const client = clients.find((c) => c.connection === id)?.client ?? id;
+      return button(`Close the connection of ${short(client)} …`, () => closeConnection(root, id, client), { role: "admin", danger: true });
+    };
     return [
-      r.code === "paused" && press("Resume the queue", async () => void (await post([...path, "resume"])), { role: "operator" }),
+      r.code === "paused" && button("Resume the queue", () => setPaused(false), { role: "operator" }),
       ...(r.connections ?? []).map(end),
       r.code === "transaction" && el("a", { href: "#/transactions" }, "View transactions"),
     ].filter(Boolean);
@@ -79,22 +85,22 @@ export default function queue([, name], query) {
       tile("Messages per second", rates.text(name), rates.line(name, "Recent enqueue and dequeue rates")),
       tile("Oldest message", q.oldest ? age(q.oldest) : "–"),
       tile("Size", bytes(q.bytes)));
-    tell(reasons);
+    tell(reasons, clients);
     consumers.fill(clients);
     await Promise.all([charts.refresh(), balance.fill(q.balance), content.refresh(q)]);
   }
 
   /** Shows the reasons. Those that stay the same are left alone, and a button that has the focus keeps it. */
-  function tell(reasons) {
+  function tell(reasons, clients) {
     const now = JSON.stringify(reasons);
     if (why.dataset.shown === now) return;
     why.dataset.shown = now;
     const focus = why.contains(document.activeElement) ? document.activeElement.textContent : null;
     why.replaceChildren(...reasons.map((r, i) => el("div", { class: "reason " + r.code },
-      el("strong", {}, i === 0 ? sentence(r.text) : "Also: " + r.text), r.evidence && el("ul", {}, r.evidence.map((e) => el("li", {}, e))), r.remedy && r.code !== "paused" && el("p", {}, "→ " + r.remedy), el("p", { class: "actions" }, remedies(r)))));
+      el("strong", {}, i === 0 ? sentence(r.text) : "Also: " + r.text), r.evidence && el("ul", {}, r.evidence.map((e) => el("li", {}, e))), r.remedy && r.code !== "paused" && el("p", {}, "→ " + r.remedy), el("p", { class: "actions" }, remedies(r, clients)))));
     [...why.querySelectorAll("button")].find((b) => b.textContent === focus)?.focus();
   }
-  return { root, refresh };
+  return orMissing({ root, refresh }, "This queue does not exist. If it was deleted, its messages may be in the bin.");
 }
 
 const short = (id) => (id.length > 40 ? "…" + id.slice(-39) : id);

@@ -1,35 +1,56 @@
-import { button, el } from "../dom.js";
-import { ask as call, get } from "../api.js";
-import { bytes, moment } from "../format.js";
+// The messages that wait for their delivery time.
+
+import { button, el, to } from "../dom.js";
+import { ask as call } from "../api.js";
+import { moment } from "../format.js";
 import { ask } from "../dialog.js";
-import { act, discard } from "../act.js";
-import { table } from "../table.js";
+import { act } from "../act.js";
+import { contentColumns, filters, messageList } from "../message_list.js";
+import { twoLines } from "../parts.js";
+import { Doubtful } from "../problem.js";
+import { discard } from "../removal.js";
+import message from "./message.js";
 
-const page = 100;
+/** @typedef {{name: string, at: string, destination: string, cron?: string, period?: string, left: number}} Job */
 
-/** Messages that wait for their time. */
-export default function scheduled() {
-  let places = [{}];
-  let last = null;
-  const drop = (j) => discard(root, `Remove ${j.name}?`, { method: "DELETE", path: ["scheduled", j.name], action: "Remove" });
-  const move = async (j) => {
-    const said = await ask(`Reschedule ${j.name}`, { fields: [{ name: "at", label: "Delivery time (your time zone)", type: "datetime-local", value: moment(j.at).slice(0, 16).replace(" ", "T"), required: true }], action: "Reschedule" });
-    if (said) await act(root, async () => void (await call("PUT", ["scheduled", j.name], { body: { at: new Date(said.at).toISOString() } })));
-  };
-  const t = table([
-    { label: "Next scheduled time", value: (j) => moment(j.at) }, { label: "Job ID", value: (j) => j.name }, { label: "Destination", value: (j) => j.destination }, { label: "Size", number: true, value: (j) => bytes(j.bytes) },
-    { label: "Repeat", value: (j) => (j.cron ? `cron ${j.cron}` : j.left ? `every ${j.period}, ${j.left < 0 ? "indefinitely" : `${j.left} more time(s)`}` : "") },
-    { label: "", value: (j) => j.at, cell: (j) => el("span", { class: "actions" }, button("Reschedule …", () => move(j), { role: "operator" }), button("Remove …", () => drop(j), { role: "operator", danger: true })) },
-  ], { key: (j) => j.name, empty: "No scheduled messages." });
-  const turn = (what) => () => { what(); root.dispatchEvent(new Event("now")); };
-  const before = button("Previous", turn(() => places.length > 1 && places.pop())), after = button("Next", turn(() => places.push({ due: last.due, id: last.id })));
-  const root = el("section", {}, el("h1", {}, "Scheduled messages"), t.root, el("p", { class: "pages" }, before, " ", after));
-  async function refresh() {
-    const jobs = await get(["scheduled"], { ...places.at(-1), limit: page });
-    last = jobs.at(-1);
-    before.disabled = places.length < 2;
-    after.disabled = !last || !(await get(["scheduled"], { due: last.due, id: last.id, limit: 1 })).length; // large jobs shorten a page
-    t.fill(jobs);
+/** @param {Job} j */
+const repetition = (j) => (j.cron ? `cron ${j.cron}` : j.left ? `every ${j.period}, ${j.left < 0 ? "indefinitely" : `${j.left} more time(s)`}` : "");
+
+/**
+ * @param {Job} job
+ * @returns {Promise<import("../act.js").Result>}
+ */
+function reschedule(job) {
+  /** @type {import("../dialog.js").Submit} */
+  async function submit(values, { confirmed }) {
+    const at = new Date(values.at);
+    if (at < new Date() && !confirmed) throw new Doubtful("at", "This time has passed", "Deliver the message now");
+    await call("PUT", ["scheduled", job.name], { query: { force: confirmed || undefined }, body: { at: at.toISOString() } });
+    return confirmed ? `The message is due now in ${job.destination}` : `Rescheduled the message for ${job.destination} to ${moment(at)}`;
   }
-  return { root, refresh };
+  const fields = [{ name: "at", label: "Delivery time (your time zone)", type: "datetime-local", value: moment(job.at).replace(" ", "T"), required: true }];
+  return ask(`Reschedule the message for ${job.destination}`, { text: `Job ${job.name}`, fields, action: "Reschedule", submit });
+}
+
+/**
+ * @param {string[]} path
+ * @param {Record<string, string>} query
+ * @returns {import("../parts.js").View}
+ */
+export default function scheduled(path, query) {
+  if (path.length > 1) return message(path, query);
+  const drop = (/** @type {Job} */ job) => discard(root, `the message that is scheduled for ${job.destination} at ${moment(job.at)}`,
+    { method: "DELETE", path: ["scheduled", job.name], action: "Remove", restorer: "admin" });
+  const list = messageList(path, query, {
+    route: ["scheduled", "messages"], fields: { destination: "Destination, e.g. orders.>", ...filters }, empty: "No scheduled messages found.",
+    columns: [
+      { label: "Next delivery", nowrap: true, value: (m) => m.job.at + m.job.left, cell: (m) => twoLines(moment(m.job.at), repetition(m.job)) },
+      { label: "Destination", value: (m) => m.job.destination },
+      ...contentColumns((m) => to([...path, m.place])),
+      { label: "", value: (m) => m.job.at, cell: ({ job }) => el("span", { class: "actions" },
+        button("Reschedule …", () => act(root, () => reschedule(job)), { role: "operator" }), button("Remove …", () => drop(job), { role: "operator", danger: true })) },
+    ],
+  });
+  const root = el("section", {}, el("h1", {}, "Scheduled messages"), list.root);
+  return { root, refresh: list.refresh };
 }

@@ -2,7 +2,7 @@
 
 import { el, to } from "../dom.js";
 import { get } from "../api.js";
-import { moment } from "../format.js";
+import { localTimes, moment } from "../format.js";
 import { table } from "../table.js";
 
 /** @typedef {{destination: string, subscription?: string, subscriptionClient?: string}} Location */
@@ -82,7 +82,7 @@ function sections(t) {
     }, t.events),
     el("h2", {}, t.searchComplete ? "Stored copies" : "Stored copies (incomplete search)"),
     listing({ ...message, Destination: locationText, State: (c) => c.state.replace("_", " "), Detail: copyDetail }, t.copies),
-    el("ul", { class: "warnings" }, ...t.notes.map((note) => el("li", {}, note))),
+    el("ul", { class: "warnings" }, ...t.notes.map((note) => el("li", {}, localTimes(note)))),
   ];
 }
 

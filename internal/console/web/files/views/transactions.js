@@ -7,9 +7,10 @@ import { table } from "../table.js";
 
 /** Prepared branches of distributed transactions. */
 export default function transactions() {
-  const end = async (t, how, label) => {
+  const end = (t, how, label) => {
     const text = "This is a heuristic decision: it applies regardless of the outcome of the other branches. Check that outcome in the transaction manager first.";
-    if (await ask(`${label} ${t.name}?`, { text, action: label, danger: true })) await act(root, async () => void (await post(["transactions", t.name, how])));
+    const submit = () => post(["transactions", t.name, how]).then(() => `${how === "commit" ? "Committed" : "Rolled back"} ${t.name}`);
+    return act(root, () => ask(`${label} ${t.name}?`, { text, action: label, danger: true, submit }));
   };
   const t = table([
     { label: "XID", value: (x) => x.name }, { label: "Age", value: (x) => age(x.since) }, { label: "Messages sent", number: true, value: (x) => count(x.sends) }, { label: "Messages acknowledged", number: true, value: (x) => count(x.removes) },
