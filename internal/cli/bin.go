@@ -60,7 +60,7 @@ that are in the queue now. A deleted queue is created again. An interrupted rest
 repeated and creates no duplicates. A restored scheduled message gets a new job id.`,
 	}
 	s := reviewOf(c, false)
-	c.Flags().BoolVar(&s.force, "force", false, "also restore expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
+	c.Flags().BoolVar(&s.force, "force", false, "also restore overdue scheduled messages, expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		entries, _ := listAll(c.Context(), s.sockets, "bin", nil, func(d api.Discard) string { return d.ID }) // only for the description
 		result, place := &change{ID: args[0]}, "their destination"

@@ -189,6 +189,9 @@ func messageOperation(do, short string) *cobra.Command {
 				return err
 			}
 			sel.To = kind + "://" + to
+			if err := s.confirmTarget(c, []string{"queues", name, do}, sel); err != nil {
+				return err
+			}
 		}
 		result := &change{Queue: name, ID: sel.ID, To: sel.To}
 		err = s.run(c, request{method: http.MethodPost, path: []string{"queues", name, do}, body: sel}, result, func() string {

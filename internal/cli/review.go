@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"net/http"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -74,6 +76,20 @@ func (r *review) preview(c *cobra.Command, q request, query url.Values) error {
 		return err
 	}
 	return printedError{p.String(), 1}
+}
+
+// confirmTarget asks a user at a terminal before a move or copy creates a queue, whose name may be mistyped.
+func (r *review) confirmTarget(c *cobra.Command, path []string, sel api.Selection) error {
+	if in, ok := c.InOrStdin().(*os.File); !ok || !isTerminal(in) || r.dryRun {
+		return nil
+	}
+	var p api.Preview
+	sel.Most = 1
+	_ = r.api(c.Context(), http.MethodPost, append([]string{"preview"}, path...), nil, sel, &p) // the request itself reports the error
+	if p.Creates == "" {
+		return nil
+	}
+	return confirmation{p.Creates + " does not exist.", "Create", p.Creates}.ask(c.Context(), c.InOrStdin(), c.ErrOrStderr())
 }
 
 // undoRemoval returns the commands that restore the bin entries of a removal.
