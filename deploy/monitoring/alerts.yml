@@ -89,6 +89,35 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} has not been checked for {{ $value | humanizeDuration }}"
           description: "Run `quorate cluster verify`, which checks the data or names the obstacle."
+      - alert: QuorateConfigurationsDiffer
+        # The delay leaves time for a reload or a restart of each node.
+        expr: quorate_member_config_differs == 1 and on (broker, instance) quorate_node_role{role="master"} == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The settings, users or permissions of {{ $labels.member }} differ from those of the master of {{ $labels.broker }}"
+          description: "A failover would change the broker's behaviour, or lock users out. `quorate doctor` names the parts that differ."
+      - alert: QuorateVersionsDiffer
+        expr: max by (broker) (quorate_member_version_differs) == 1
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.broker }} have run different versions for a day"
+          description: "Finish the upgrade. `quorate cluster status` shows the version of each node."
+      - alert: QuorateBackupsStopped
+        # 26 hours suit a nightly backup.
+        expr: time() - (max by (broker) (quorate_backup_timestamp_seconds) > 0) > 26 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The latest backup of {{ $labels.broker }} is {{ $value | humanizeDuration }} old"
+          description: "Check the job that runs `quorate backup`. The Backups page of the web console shows where it ran last."
+      - alert: QuorateNoBackup
+        expr: max by (broker) (quorate_backup_timestamp_seconds) == 0
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.broker }} has never been backed up"
+          description: "Schedule `quorate backup`. Replication does not protect against a mistake, or the loss of all disks."
       - alert: QuorateNodeNotReady
         expr: quorate_node_ready == 0
         for: 10m

@@ -241,3 +241,24 @@ tests:
           - {labels: '{alertname="QuorateBalanceWrong", destination="orders"}', value: 1}
           - {labels: '{alertname="QuorateBalanceWrong", destination="topic://orders"}', value: 1}
           - {labels: '{alertname="QuorateBalanceWrong", destination="prices"}', value: 1}
+
+  - name: stopped backups and differing nodes
+    interval: 4m
+    input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x420'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="stopped", instance="n1"}', values: '60x420'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="never", instance="n1"}', values: '0x420'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="nightly", instance="n1"}', values: '60x360 86460x59'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="nightly", instance="n2"}', values: '0x420'}
+      - {series: 'quorate_node_role{broker="b", instance="n1", role="master"}', values: '1x420'}
+      - {series: 'quorate_member_config_differs{broker="b", instance="n1", member="n2"}', values: '1x420'}
+      - {series: 'quorate_member_config_differs{broker="b", instance="n1", member="n3"}', values: '0x402 1x17'}
+      - {series: 'quorate_member_version_differs{broker="b", instance="n1", member="n2"}', values: '1x420'}
+    promql_expr_test:
+      - expr: count by (alertname, broker, member) (ALERTS{alertstate="firing"})
+        eval_time: 27h
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupsStopped", broker="stopped"}', value: 1}
+          - {labels: '{alertname="QuorateNoBackup", broker="never"}', value: 1}
+          - {labels: '{alertname="QuorateConfigurationsDiffer", broker="b", member="n2"}', value: 1}
+          - {labels: '{alertname="QuorateVersionsDiffer", broker="b"}', value: 1}

@@ -167,7 +167,7 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 		}
 	}
 	add("node", startCommand(), stopCommand(), restartCommand(), statusCommand(), withoutJSON(consoleCommand(world), "for a log in JSON, use --log-format=json"))
-	add("cluster", withoutJSON(demoCommand(), "it shows the logs of its nodes"), clusterCommand(), siteCommand(), drillCommand())
+	add("cluster", withoutJSON(demoCommand(), "it shows the logs of its nodes"), clusterCommand(), siteCommand(), doctorCommand(), drillCommand())
 	add("message", producerCommand(), consumerCommand(), queueCommand(), topicCommand(), messageCommand(), binCommand(), subscriptionCommand(), connectionCommand(), jobCommand(), transactionCommand(), migrateCommand(), importCommand())
 	add("file", backupCommand(), hintingImport(restoreCommand()), configCommand(), explainCommand(), hintingImport(storeCommand()), passwordCommand(), encryptCommand(), decryptCommand())
 	for _, task := range activeMQTaskCommands() {

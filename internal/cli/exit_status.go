@@ -55,7 +55,6 @@ func incompleteReasons(st console.Status) (reasons []string) {
 
 // unhealthyMembers describes each configured node that could not take over as master.
 func unhealthyMembers(st console.Status) (reasons []string) {
-	const maxLag = 2 * time.Second
 	if st.Integrity.Differs() {
 		reasons = append(reasons, "the replicas differ")
 	}
@@ -63,22 +62,31 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 		reasons = append(reasons, fmt.Sprintf("%d of %d configured nodes are members", st.Replicas, st.ConfiguredReplicas))
 	}
 	for _, m := range st.Members {
-		switch {
-		case m.Vacant:
+		if fault := memberFault(m); m.Vacant {
 			reasons = append(reasons, "a member position is vacant")
-		case m.Diverged:
-			reasons = append(reasons, m.Seat+" has diverged")
-		case !m.Up:
-			reasons = append(reasons, m.Seat+" is missing")
-		case m.Obstacle != "":
-			reasons = append(reasons, m.Seat+" cannot catch up: "+m.Obstacle)
-		case m.Damaged:
-			reasons = append(reasons, m.Seat+" has damaged data")
-		case m.Learning, m.Late > timing.Timeout(maxLag).Milliseconds():
-			reasons = append(reasons, m.Seat+" is catching up")
-		case m.Unfit != "":
-			reasons = append(reasons, m.Seat+" cannot be master: "+m.Unfit)
+		} else if fault != "" {
+			reasons = append(reasons, m.Seat+" "+fault)
 		}
 	}
 	return reasons
+}
+
+// memberFault completes the sentence that says why a member could not take over as master. It returns "" if it could.
+func memberFault(m console.Member) string {
+	const maxLag = 2 * time.Second
+	switch {
+	case m.Diverged:
+		return "has diverged"
+	case !m.Up:
+		return "is missing"
+	case m.Obstacle != "":
+		return "cannot catch up: " + m.Obstacle
+	case m.Damaged:
+		return "has damaged data"
+	case m.Learning, m.Late > timing.Timeout(maxLag).Milliseconds():
+		return "is catching up"
+	case m.Unfit != "":
+		return "cannot be master: " + m.Unfit
+	}
+	return ""
 }

@@ -225,6 +225,22 @@ func isLoopback(address string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
+// PlainPorts returns the addresses of the connectors and the console that other machines can use without TLS.
+func (c *Config) PlainPorts() (addresses []string) {
+	for _, t := range c.Transports {
+		if t.TLS == nil {
+			addresses = append(addresses, t.Bind)
+		}
+	}
+	refusesPlain := c.Console.Policy != nil && c.Console.Policy.RequireTLS
+	for _, p := range c.Console.Ports {
+		if p.TLS == nil && !refusesPlain {
+			addresses = append(addresses, p.Bind)
+		}
+	}
+	return slices.DeleteFunc(addresses, isLoopback)
+}
+
 // connectors resolves the client ports and checks them for conflicts.
 func (l *loader) connectors() {
 	cfg := l.target.cfg

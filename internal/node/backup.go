@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -85,3 +87,30 @@ func (n *Node) restoring(st *replica.Status) bool {
 
 // Copies implements model.Copied.
 func (n *Node) Copies() backup.Source { return n.backups }
+
+// reportedBackup returns the receipt of the latest backup for this node's reports, or "".
+func (n *Node) reportedBackup() string {
+	if n.backups == nil || n.backups.Latest() == nil { // the replica is opened before the keeper
+		return ""
+	}
+	text, _ := json.Marshal(n.backups.Latest())       // the keeper has stored it as JSON
+	return base64.RawStdEncoding.EncodeToString(text) // a comma would end the part
+}
+
+// adoptBackups keeps the latest receipt that any node reports, until ctx is done.
+func (n *Node) adoptBackups(ctx context.Context) error {
+	const period = 250 * time.Millisecond
+	for timing.Sleep(ctx, period) == nil {
+		for _, p := range n.replica.Status().Peers {
+			var r backup.Receipt
+			text, err := base64.RawStdEncoding.DecodeString(reported(p.Settings, partBackup))
+			if err != nil || json.Unmarshal(text, &r) != nil { // the peer knows no backup
+				continue
+			}
+			if err := n.backups.Adopt(&r); err != nil {
+				n.log.Warn("Cannot store the record of the latest backup", "error", err)
+			}
+		}
+	}
+	return nil
+}

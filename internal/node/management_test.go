@@ -94,7 +94,7 @@ func TestTokenlessForwarding(t *testing.T) {
 	all := runPeers(t, 2, World{}, nil)
 	master, slave := all[0], all[1]
 	h := tokenless(func() string { return "a" }, http.NotFoundHandler())
-	for _, route := range []string{"GET /v1/configuration", "GET /v1/audit", "GET /v1/backups", "GET /v1/bridges", "GET /jolokia/version"} {
+	for _, route := range []string{"GET /v1/configuration", "GET /v1/inspection", "GET /v1/audit", "GET /v1/backups", "GET /v1/bridges", "GET /jolokia/version"} {
 		method, path, _ := strings.Cut(route, " ")
 		if err := slave.admin.Ask(t.Context(), method, "/api"+path+"?on=master", nil, nil); err != nil {
 			t.Errorf("%s: %v", route, err)

@@ -145,6 +145,12 @@ func (n *Node) Figures() model.Figures {
 	if f.DiskSize == 0 || f.DiskRoom == math.MaxInt64 {
 		f.DiskSize, f.DiskRoom = -1, -1
 	}
+	f.Certificates = n.ownCertificates()
+	return f
+}
+
+// ownCertificates describes the certificates that this node presents.
+func (n *Node) ownCertificates() (all []console.Certificate) {
 	contexts := n.certificates()
 	for _, p := range n.cfg.Console.Ports {
 		if p.TLS != nil {
@@ -153,10 +159,10 @@ func (n *Node) Figures() model.Figures {
 	}
 	for _, c := range contexts {
 		for _, own := range c.Own() {
-			f.Certificates = append(f.Certificates, model.Certificate{Subject: own.Subject.String(), Expires: own.NotAfter})
+			all = append(all, console.Certificate{Subject: own.Subject.String(), Expires: own.NotAfter})
 		}
 	}
-	return f
+	return all
 }
 
 func (f *metrics) snapshot(now time.Time) model.Figures {

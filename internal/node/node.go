@@ -200,6 +200,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("scrubber", func(ctx context.Context) error { return n.runScrubber(ctx, n) })
 	run("daily verification", n.verifyDaily)
 	run("copies", n.backups.Run)
+	run("latest backup", n.adoptBackups)
 	run("logins and permissions", n.watchAccess)
 	run("required protections", n.watchProtections)
 	for _, c := range n.certificates() {

@@ -355,7 +355,13 @@ func (f *standbySite) Lift(context.Context, protection.Set, bool) error {
 func (f *standbySite) Drain(context.Context, string, bool) error { return errStandby }
 
 // Figures implements model.Node. A standby node has no raft metrics.
-func (f *standbySite) Figures() model.Figures { return model.Figures{DiskSize: -1, DiskRoom: -1} }
+func (f *standbySite) Figures() model.Figures {
+	out := model.Figures{DiskSize: -1, DiskRoom: -1, Certificates: f.ownCertificates()}
+	if u, err := f.env.FS.GetDiskUsage(f.cfg.Store.Dir); err == nil {
+		out.DiskSize, out.DiskRoom = int64(u.TotalBytes), int64(u.AvailBytes)
+	}
+	return out
+}
 
 // Copies implements model.Copied. It returns nil, because backups are taken from the primary site.
 func (f *standbySite) Copies() backup.Source { return nil }

@@ -91,12 +91,13 @@ const (
 	partClients     = ",client URLs="
 	partVersion     = ",version="
 	partProtections = ",protections="
+	partBackup      = ",backup="
 	anyHost         = "*" // stands for the host of the node's replication address
 )
 
 // reportedSettings returns the text for replica.Config.Settings.
 func (n *Node) reportedSettings() string {
-	return n.fingerprint.String() + partVersion + cmp.Or(n.version, "unknown") +
+	return n.fingerprint.String() + partVersion + cmp.Or(n.version, "unknown") + partBackup + n.reportedBackup() +
 		partProtections + n.guard.Load().Protections().String() + partClients + strings.Join(n.connectorURLs(anyHost), " ")
 }
 

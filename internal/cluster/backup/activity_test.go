@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -43,5 +44,17 @@ func TestActivity(t *testing.T) {
 	}
 	if err := h.Record(t.Context(), Receipt{}); !errors.Is(err, ErrReceipt) {
 		t.Errorf("an empty receipt: %v", err)
+	}
+}
+
+func TestReceiptFromAWrongClockIsReplaced(t *testing.T) {
+	h := start(t, vfs.NewCrashableMem())
+	now := time.Now()
+	wrong := &Receipt{Time: now.AddDate(1, 0, 0), Serial: 7}
+	if err := errors.Join(h.Adopt(wrong), h.Record(t.Context(), Receipt{Time: now}), h.Adopt(wrong)); err != nil {
+		t.Fatal(err)
+	}
+	if got := NewKeeper(h.cfg).Latest(); !got.Time.Equal(now) || got.Serial != 8 {
+		t.Errorf("the latest receipt is %+v", got)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -56,6 +57,7 @@ type Keeper struct {
 	cfg KeeperConfig
 
 	recording sync.Mutex // held while latestFile or readersFile is written; locked before mu
+	latest    atomic.Pointer[latestReceipt]
 
 	mu          sync.Mutex
 	count       int
@@ -76,7 +78,9 @@ type checkpoint struct {
 
 // NewKeeper returns a Keeper. The caller must call Run.
 func NewKeeper(cfg KeeperConfig) *Keeper {
-	return &Keeper{cfg: cfg, checkpoints: map[string]*checkpoint{}, readers: map[string]reader{}}
+	k := &Keeper{cfg: cfg, checkpoints: map[string]*checkpoint{}, readers: map[string]reader{}}
+	k.loadLatest()
+	return k
 }
 
 // Tidy recovers from the previous run: it removes leftover checkpoints and loads the list of log

@@ -30,7 +30,8 @@ type lease struct {
 	last  atomic.Int64 // like until, but it keeps the end of a lease that has ended
 	held  atomic.Bool  // the lease was renewed in time since checkLease last ran
 
-	roundTrips recentTimes // of the probes; a follower has the values that its leader reports
+	roundTrips recentTimes         // of the probes; a follower has the values that its leader reports
+	tripsTo    map[ID]*recentTimes // roundTrips by peer; guarded by mu
 
 	mu        sync.Mutex
 	term      uint64 // 0 if not leading
@@ -103,8 +104,26 @@ func (s *lease) answered(peer ID, term uint64, sent time.Duration) {
 		return
 	}
 	s.sent[uint64(peer)] = sent
-	s.roundTrips.add(link.Now() - sent)
+	if s.tripsTo[peer] == nil {
+		if s.tripsTo == nil {
+			s.tripsTo = map[ID]*recentTimes{}
+		}
+		s.tripsTo[peer] = new(recentTimes)
+	}
+	took := link.Now() - sent
+	s.roundTrips.add(took)
+	s.tripsTo[peer].add(took)
 	s.compute()
+}
+
+// RoundTripTo returns the usual time in which a voter has answered this node as its leader, or 0 if that is unknown.
+func (n *Node) RoundTripTo(peer ID) time.Duration {
+	n.lease.mu.Lock()
+	defer n.lease.mu.Unlock()
+	if trips := n.lease.tripsTo[peer]; trips != nil {
+		return trips.usual()
+	}
+	return 0
 }
 
 // lost discards the probe responses of a peer whose connection has broken. If the remaining

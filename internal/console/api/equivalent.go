@@ -128,6 +128,7 @@ var equivalents = map[string]Equivalent{
 	"POST /copies/{id}/verify":   {Do: "copy the store", Own: true},
 	"DELETE /copies/{id}":        {Do: "copy the store", Own: true},
 	"PUT /backups/latest":        {Do: "complete a backup", Own: true},
+	"GET /inspection":            {Do: model.InspectAction, Own: true},
 	"GET /configuration":         {Do: "read the configuration", Own: true},
 	"GET /audit":                 {Do: "read the audit log", Own: true},
 	"GET /log":                   {Do: "read the log", Own: true},

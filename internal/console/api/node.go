@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/audit"
 	"github.com/quorate/quorate/internal/console/model"
 )
@@ -44,7 +45,7 @@ type ConfigFile struct {
 	Reason string `json:"reason,omitempty"` // why the node does not read the file
 }
 
-// Backups describes the backups and standby sites that read from one node.
+// Backups describes the cluster's latest backup, and the backups and standby sites that read from one node.
 type Backups struct {
 	Node string    `json:"node"`
 	Now  time.Time `json:"now"` // the node's clock, for comparison with each reader's last contact
@@ -62,6 +63,7 @@ type AuditRecords struct {
 var nodeRoutes = []route{
 	{"GET", "/bridges", "list the network bridges with their backlogs", model.Monitor, nil, nil, model.BridgeReport{}, func(c *call) (any, error) { return result(c.s.Bridges()) }},
 	{"GET", "/configuration", "show the running configuration and the result of its check, without secrets", model.Admin, nil, nil, Configuration{}, configuration},
+	{"GET", "/inspection", "show the facts about this node that `quorate doctor` judges", model.Admin, nil, nil, console.Inspection{}, func(c *call) (any, error) { return result(c.s.Inspect()) }},
 	{"GET", "/audit", "read this node's audit log, newest record first", model.Admin, []parameter{
 		{"search", "string", "Returns only records with a field that contains this text, ignoring case. Text with `*` is a pattern for the whole field."},
 		{"user", "string", "Returns only the records of this user."},
@@ -69,7 +71,7 @@ var nodeRoutes = []route{
 		{"before", "string", "Continues before this position. Pass the field `next` of the previous response. A long search may return `next` without any record."},
 		{"limit", "integer", "Maximum number of records. The default is 100 and the maximum is 1000."},
 	}, nil, AuditRecords{}, auditLog},
-	{"GET", "/backups", "show this node's latest backup, and the backups and standby sites that read its log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) {
+	{"GET", "/backups", "show the cluster's latest backup, and the backups and standby sites that read this node's log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) {
 		a, err := c.s.Backups()
 		return result(Backups{c.s.Status().Node, c.s.Now(), a}, err)
 	}},

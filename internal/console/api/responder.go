@@ -23,7 +23,7 @@ func (c *call) once(id string) error {
 }
 
 // ownPaths begin the routes that each node answers itself. All other routes need the master.
-var ownPaths = []string{"/me", "/cluster", "/explain", "/configuration", "/audit", "/backups", "/copies", "/log", "/site", "/trace/history"}
+var ownPaths = []string{"/me", "/cluster", "/explain", "/configuration", "/inspection", "/audit", "/backups", "/copies", "/log", "/site", "/trace/history"}
 
 func needsMaster(path string) bool {
 	return path == "/cluster/transfer" || !slices.ContainsFunc(ownPaths, func(own string) bool { return strings.HasPrefix(path+"/", own+"/") })

@@ -3,6 +3,7 @@ package metrics
 import (
 	"slices"
 
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -30,19 +31,19 @@ func (p *page) counters(f model.Figures) {
 	each(p, "quorate_login_failures_total", "Failed logins.", f.Logins, func(l *model.Logins) (labelSet, float64) {
 		return labels("protocol", l.Protocol), float64(l.Failed)
 	})
-	each(p, "quorate_certificate_expiry_timestamp_seconds", "Expiry time of a TLS certificate of this node, in seconds since 1970.", earliestBySubject(f.Certificates), func(c *model.Certificate) (labelSet, float64) {
+	each(p, "quorate_certificate_expiry_timestamp_seconds", "Expiry time of a TLS certificate of this node, in seconds since 1970.", earliestBySubject(f.Certificates), func(c *console.Certificate) (labelSet, float64) {
 		return labels("subject", c.Subject), float64(c.Expires.Unix())
 	})
 }
 
 // earliestBySubject returns, for each subject, the certificate that expires first. A subject may
 // have one certificate for each key type.
-func earliestBySubject(all []model.Certificate) []model.Certificate {
+func earliestBySubject(all []console.Certificate) []console.Certificate {
 	all = slices.Clone(all)
-	slices.SortStableFunc(all, func(a, b model.Certificate) int { return a.Expires.Compare(b.Expires) })
-	var out []model.Certificate
+	slices.SortStableFunc(all, func(a, b console.Certificate) int { return a.Expires.Compare(b.Expires) })
+	var out []console.Certificate
 	for _, c := range all {
-		if !slices.ContainsFunc(out, func(o model.Certificate) bool { return o.Subject == c.Subject }) {
+		if !slices.ContainsFunc(out, func(o console.Certificate) bool { return o.Subject == c.Subject }) {
 			out = append(out, c)
 		}
 	}

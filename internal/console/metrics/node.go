@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
 )
@@ -41,6 +42,8 @@ func (p *page) node(s *model.Session) {
 		}
 		p.single("quorate_site_behind_entries", "Log entries by which this standby site lags behind the primary cluster; NaN if unknown.", behind)
 		p.single("quorate_site_behind_seconds", "Time since the primary cluster committed the last entry that this standby site has.", float64(st.Site.BehindMillis)/1000)
+	} else {
+		p.backup(s.LatestBackup())
 	}
 	p.integrity(&st)
 	p.members(st)
@@ -55,6 +58,14 @@ func (p *page) node(s *model.Session) {
 	p.single("go_goroutines", "Number of goroutines.", float64(process.Goroutines))
 	p.single("go_memstats_heap_inuse_bytes", "Memory used by heap objects.", float64(process.HeapUsed))
 	p.single("go_memstats_heap_sys_bytes", "Memory that the heap has obtained from the operating system.", float64(process.HeapSystem))
+}
+
+func (p *page) backup(latest *backup.Receipt) {
+	var at int64
+	if latest != nil {
+		at = latest.Time.Unix()
+	}
+	p.single("quorate_backup_timestamp_seconds", "Time of the cluster's latest full backup, whichever member made it; 0 before the first one. A standby site omits it.", float64(at))
 }
 
 func boolValue(b bool) float64 {
@@ -73,6 +84,10 @@ func (p *page) members(st console.Status) {
 		{"quorate_member_diverged", "1 if the member has committed log entries that the master lacks.", func(m *console.Member) float64 { return boolValue(m.Diverged) }},
 		{"quorate_member_preferred", "1 if the member is connected and is configured as the preferred master.", func(m *console.Member) float64 { return boolValue(m.Preferred) }},
 		{"quorate_member_slow", "1 if the member's disk is much slower than those of the other members.", func(m *console.Member) float64 { return boolValue(m.Slow) }},
+		{"quorate_member_config_differs", "1 if the member is connected, and its settings, users or permissions differ from this node's.", func(m *console.Member) float64 {
+			return boolValue(slices.ContainsFunc(st.ConfigMismatches, func(c console.ConfigMismatch) bool { return c.Node == m.Seat }))
+		}},
+		{"quorate_member_version_differs", "1 if the member is connected, and runs another version than this node.", func(m *console.Member) float64 { return boolValue(m.Version != "" && m.Version != st.Version) }},
 		{"quorate_member_position", "Index of the last log entry that the member is known to have.", func(m *console.Member) float64 { return float64(m.Position) }},
 		{"quorate_member_lag", "Log entries by which the member lags behind the master. Only the master's value is meaningful.", func(m *console.Member) float64 { return float64(m.Lag) }},
 		{"quorate_member_lag_seconds", "Time since the member was last fully caught up. Only the master's value is meaningful.", func(m *console.Member) float64 { return float64(m.Late) / 1000 }},

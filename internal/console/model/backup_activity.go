@@ -18,7 +18,15 @@ func (m *Model) keeper() *backup.Keeper {
 	return k
 }
 
-// Backups returns this node's latest backup, and the backups and standby sites that read its log.
+// LatestBackup returns the cluster's latest backup, or nil.
+func (m *Model) LatestBackup() *backup.Receipt {
+	if k := m.keeper(); k != nil {
+		return k.Latest()
+	}
+	return nil
+}
+
+// Backups returns the cluster's latest backup, and the backups and standby sites that read this node's log.
 func (m *Model) Backups() (backup.Activity, error) {
 	if k := m.keeper(); k != nil {
 		return k.Activity()

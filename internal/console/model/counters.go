@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/console"
 )
 
 // Figures holds a node's counters since its process started, and measurements of its machine.
@@ -26,17 +27,11 @@ type Figures struct {
 
 	DiskSize, DiskRoom int64 // size of the disk and free space available to clients, in bytes; -1 if unknown
 
-	Certificates []Certificate
+	Certificates []console.Certificate
 }
 
 // Logins counts the logins of one protocol. The console counts as the protocol "console".
 type Logins struct {
 	Protocol         string
 	Accepted, Failed uint64
-}
-
-// A Certificate describes a TLS certificate that this node presents.
-type Certificate struct {
-	Subject string
-	Expires time.Time
 }

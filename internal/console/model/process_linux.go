@@ -1,6 +1,10 @@
 package model
 
 import (
+	"path/filepath"
+	"slices"
+	"strings"
+
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
@@ -22,4 +26,25 @@ func (p *Process) readSystem() {
 		open, _ := self.FileDescriptorsLen() // 0 if the number is unknown
 		p.OpenFiles = uint64(open)
 	}
+}
+
+// fileServer returns the host that has a directory, or "" if the directory is on a local file system.
+func fileServer(dir string) string {
+	mounts, _ := procfs.GetMounts()     // none without /proc
+	dir, _ = filepath.EvalSymlinks(dir) // empty if it is missing
+	return serverOf(dir, mounts)
+}
+
+func serverOf(dir string, mounts []*procfs.MountInfo) string {
+	var own procfs.MountInfo
+	for _, m := range mounts {
+		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.MountPoint, "/")+"/") && len(m.MountPoint) >= len(own.MountPoint) {
+			own = *m
+		}
+	}
+	if !slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3", "fuse.glusterfs"}, own.FSType) {
+		return ""
+	}
+	host, _, _ := strings.Cut(strings.TrimPrefix(own.Source, "//"), "/") // host:/path or //host/share
+	return strings.TrimSuffix(host, ":")
 }

@@ -94,13 +94,13 @@ type File struct {
 	Cluster  uint64 `json:"cluster,omitempty"`  // the cluster that the passwords belong to; 0 until the node has joined one
 }
 
-// fileName is the name of the File in the data directory.
-const fileName = "console.password"
+// FileName is the name of the File in the data directory.
+const FileName = "console.password"
 
 // Load reads the file in dir. It returns the zero value if there is none.
 func Load(dir string) (File, error) {
 	var s File
-	path := filepath.Join(dir, fileName)
+	path := filepath.Join(dir, FileName)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -116,12 +116,12 @@ func Load(dir string) (File, error) {
 
 // Save replaces the file in dir. Only the process's user can read it.
 func (s File) Save(dir string) error {
-	f, err := os.CreateTemp(dir, fileName+"-*"+disk.TempSuffix)
+	f, err := os.CreateTemp(dir, FileName+"-*"+disk.TempSuffix)
 	if err != nil {
 		return err
 	}
 	if err = errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, fileName))
+		err = os.Rename(f.Name(), filepath.Join(dir, FileName))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))

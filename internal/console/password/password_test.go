@@ -38,7 +38,7 @@ func TestFile(t *testing.T) {
 	if got, err := Load(dir); got.Password != "" || err != nil {
 		t.Errorf("without a file: %v, %v", got, err)
 	}
-	path := filepath.Join(dir, fileName)
+	path := filepath.Join(dir, FileName)
 	if err := os.WriteFile(path, []byte(`{"password": "cut`), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -116,7 +116,7 @@ func (s *Station) Figures() model.Figures {
 		Flushes: h.Look(), Commits: h.Look(), Elections: 3, Promotions: 1, Headless: 2 * time.Second, Failover: 40 * time.Millisecond, DiskSize: 1 << 40, DiskRoom: 1 << 39,
 		MaxClients:   3000,
 		Logins:       []model.Logins{{Protocol: "stomp", Accepted: 5, Failed: 2}},
-		Certificates: []model.Certificate{{Subject: "CN=node1", Expires: end.AddDate(1, 0, 0)}, {Subject: "CN=node1", Expires: end}},
+		Certificates: []console.Certificate{{Subject: "CN=node1", Expires: end.AddDate(1, 0, 0)}, {Subject: "CN=node1", Expires: end}},
 	}
 }
 

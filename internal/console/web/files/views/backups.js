@@ -1,14 +1,14 @@
-// The latest backup of one node, and the state of the standby site.
+// The cluster's latest backup, its log archives and its standby sites.
 
 import { el } from "../dom.js";
-import { get } from "../api.js";
+import { clusterStatus, get } from "../api.js";
 import { age, bytes, count, duration, moment } from "../format.js";
-import { nodeChoice } from "../nodes.js";
 import { table } from "../table.js";
 import { hint, status, tile, update } from "../parts.js";
 
 /** @typedef {{name: string, position: number, behind: number, lastContact: string}} Reader */
-/** @typedef {{time: string, position: number, bytes: number, location?: string}} Receipt */
+/** @typedef {{time: string, position: number, bytes: number, location?: string, node?: string, serial?: number}} Receipt */
+/** @typedef {{node: string, now: string, latest?: Receipt, problem?: string, running: number, readers: Reader[]}} Activity */
 /** @typedef {{leader?: string, last: number, behind: number, behindMillis: number, fetching?: boolean, problem?: string, unknown?: boolean}} Site */
 
 const sitePrefix = "site "; // begins the reader name of a standby site
@@ -32,22 +32,50 @@ function backupTiles(latest, running) {
   const copying = tile("In progress", count(running), "backups and copies to a standby site");
   if (!latest) return [tile("Latest backup", status("none recorded", "warn"), "Run quorate backup to make one."), copying];
   return [
-    tile("Latest backup", `${age(latest.time)} ago`, moment(latest.time)),
+    tile("Latest backup", `${age(latest.time)} ago`, moment(latest.time) + (latest.node ? `, from ${latest.node}` : "")),
     tile("Size", bytes(latest.bytes), `up to log entry ${count(latest.position)}`),
     tile("Location", el("span", { class: "path" }, latest.location || "streamed as an archive")),
     copying,
   ];
 }
 
+/**
+ * Asks every member, because only the node that a backup or a standby site reads from knows its progress.
+ * @returns {Promise<{answers: Activity[], silent: string[]}>}
+ */
+async function askMembers() {
+  /** @type {{seat: string, up: boolean, vacant?: boolean}[]} */
+  const members = (await clusterStatus()).members ?? [];
+  if (members.length < 2) return { answers: [await get(["backups"])], silent: [] };
+  const seats = members.filter((m) => !m.vacant);
+  const all = await Promise.all(seats.map((m) => (m.up ? get(["backups"], { on: m.seat }).catch(() => undefined) : undefined)));
+  return { answers: all.filter(Boolean), silent: seats.filter((_, i) => !all[i]).map((m) => m.seat) };
+}
+
+/** @param {Activity[]} answers */
+function latestOf(answers) {
+  const receipts = answers.flatMap((a) => a.latest ?? []);
+  return receipts.sort((a, b) => (b.serial ?? 0) - (a.serial ?? 0) || Date.parse(b.time) - Date.parse(a.time))[0];
+}
+
+/**
+ * Returns each reader once, with the node that has heard from it last.
+ * @param {Activity[]} answers
+ */
+function readersOf(answers) {
+  const all = answers.flatMap((a) => a.readers.map((r) => ({ ...r, node: a.node, silent: Date.parse(a.now) - Date.parse(r.lastContact) })));
+  const last = new Map(all.sort((a, b) => b.silent - a.silent).map((r) => [r.name, r]));
+  return [...last.values()].sort((a, b) => a.name.localeCompare(b.name));
+}
+
 /** @returns {import("../parts.js").View} */
 export default function backups() {
-  const nodes = nodeChoice();
   const [own, latest] = [el("div", { class: "tiles" }), el("div", { class: "tiles" })];
   const warnings = el("ul", { class: "warnings" });
   const promotion = hint();
-  const node = el("span");
   /** @type {Parameters<typeof table>[0]} */
   const progress = [
+    { label: "Reads from", value: (r) => r.node },
     { label: "Log position", number: true, value: (r) => count(r.position) },
     { label: "Lag (entries)", number: true, value: (r) => count(r.behind) },
     { label: "Last contact", value: (r) => `${duration(r.silent / 1000)} ago` },
@@ -56,25 +84,24 @@ export default function backups() {
     { label: "Standby node", value: (r) => r.name.slice(sitePrefix.length) },
     { label: "State", value: (r) => r.silent < silence, cell: (r) => (r.silent < silence ? status("replicating", "good") : status("no contact", "bad")) },
     ...progress,
-  ], { key: (r) => r.name, empty: "No standby site has replicated from this node in the last 24 hours." });
+  ], { key: (r) => r.name, empty: "No standby site has replicated from this cluster in the last 24 hours." });
   const archives = table([{ label: "Backup directory", value: (r) => r.name }, ...progress],
-    { key: (r) => r.name, empty: "No backup has archived this node's log in the last 24 hours." });
-  const primary = el("div", {}, latest, el("h2", {}, "Log archives"), archives.root, el("h2", {}, "Standby site"), sites.root,
-    hint("This page shows the backups and standby sites that read from the node ", node, ". If one is missing here, select another node."));
+    { key: (r) => r.name, empty: "No backup has archived the log in the last 24 hours." });
+  const primary = el("div", {}, latest, el("h2", {}, "Log archives"), archives.root, el("h2", {}, "Standby site"), sites.root);
   primary.hidden = true;
-  const root = el("section", { class: "backups" }, el("div", { class: "bar" }, el("h1", {}, "Backups and standby site"), nodes.root), warnings, own, primary, promotion);
+  const root = el("section", { class: "backups" }, el("div", { class: "bar" }, el("h1", {}, "Backups and standby site")), warnings, own, primary, promotion);
 
   async function refresh() {
-    const on = await nodes.on();
-    /** @type {[{follows?: Site, succeeded?: {position: number, time: string}}, {node: string, now: string, latest?: Receipt, problem?: string, running: number, readers: Reader[]}]} */
-    const [{ follows, succeeded }, activity] = await Promise.all([get(["site"], { on }), get(["backups"], { on })]);
-    node.textContent = activity.node;
-    update(warnings, ...[follows?.problem, activity.problem].filter(Boolean).map((text) => el("li", {}, text)));
+    /** @type {[{follows?: Site, succeeded?: {position: number, time: string}}, Awaited<ReturnType<typeof askMembers>>]} */
+    const [{ follows, succeeded }, { answers, silent }] = await Promise.all([get(["site"]), askMembers()]);
+    const problems = [follows?.problem, ...answers.map((a) => a.problem && `${a.node}: ${a.problem}`),
+      ...silent.map((seat) => `${seat} does not answer, so log archives and standby sites that read from it are not shown.`)];
+    update(warnings, ...problems.filter(Boolean).map((text) => el("li", {}, text)));
     update(own, ...(follows ? standbyTiles(follows) : []));
     own.hidden = !follows;
     primary.hidden = !!follows;
-    update(latest, ...backupTiles(activity.latest, activity.running));
-    const readers = activity.readers.map((r) => ({ ...r, silent: Date.parse(activity.now) - Date.parse(r.lastContact) }));
+    update(latest, ...backupTiles(latestOf(answers), answers.reduce((sum, a) => sum + a.running, 0)));
+    const readers = readersOf(answers);
     sites.fill(readers.filter((r) => r.name.startsWith(sitePrefix)));
     archives.fill(readers.filter((r) => !r.name.startsWith(sitePrefix)));
     promotion.textContent = follows ? "A standby site serves no clients and has no backups of its own. If the primary site is lost, run quorate site promote."
