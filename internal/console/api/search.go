@@ -130,6 +130,11 @@ func (c *call) searchQueue(b *master.Scope, name string, q master.Question, out 
 	if c.FormValue("count") != "true" {
 		return b.Browse(c.Context(), name, q)
 	}
+	if q.Selector == "" && q.Match == nil { // a whole backlog needs no scan
+		d, _ := b.Destination(message.Destination{Kind: message.Queue, Name: name})
+		out.Counts[name] = int(d.Pending)
+		return master.Page{}, nil
+	}
 	n, page, err := b.Count(c.Context(), name, q)
 	if n > 0 {
 		out.Counts[name] = n

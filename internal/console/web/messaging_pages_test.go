@@ -118,13 +118,19 @@ func TestPagesKeepFormsOpenAndReportResults(t *testing.T) {
 	page.See(".empty", "No durable subscriptions")
 }
 
-func TestPagesConfirmClosingAConnection(t *testing.T) {
+func TestPagesReportAPartialRestoreAndCloseAConnection(t *testing.T) {
 	page := openMessaging(t, nil)
 	q := &stuck.Queue{TB: t, Station: page.console.Station, Name: "payments.settlement.europe"}
 	q.Subscribe(q.Connect("billing"), broker.Spec{Prefetch: 1})
-	page.console.Send(t, q.Name, "1")
+	for range 3 {
+		page.console.Send(t, q.Name, "1")
+	}
 	page.See("td a", q.Name)
 	page.EveryLook("queues")
+	page.Call("/queues/"+q.Name+"/purge", "{}")
+	page.open("#/bin")
+	page.Press("Restore")
+	page.Report("Restored 2 of 3 messages") // the consumer holds the first one
 	page.open("#/connections")
 	page.See("td", "billing")
 	page.EveryLook("connections")
@@ -142,7 +148,7 @@ func TestPagesShowAndRestoreOneEntryForEachOperation(t *testing.T) {
 	page.open("#/queues/orders")
 	page.Press("Purge …")
 	page.Confirm()
-	page.See("dialog", "Purged the queue ordersThis removed 4 messages")
+	page.See("dialog", "Purged the queue ordersThis removed 4 messages. You can undo this from the bin for a limited time. Its entry is ")
 	page.Click("dialog a")
 	page.See("tbody tr:only-child", "orderspurged")
 	page.EveryLook("bin")
@@ -223,6 +229,8 @@ func TestPagesFindMessages(t *testing.T) {
 	page.Press("Previous")
 	page.See(".preview", "<1>")
 
+	page.open("#/search")
+	page.See(".matches h2", "45 messages in 2 queues")
 	page.open("#/search?correlationId=it's")
 	page.See(".matches h2", "2 messages in 2 queues")
 	page.EveryLook("search")

@@ -10,7 +10,8 @@ import { confirmRemoval } from "./removal.js";
 /** @typedef {import("./dialog.js").Say} Say */
 /** @typedef {"move" | "copy" | "retry" | "remove"} Operation */
 /** @typedef {{selection: Record<string, any>, n: number, text?: string, portion?: number}} Choice n messages that selection selects; text describes them */
-/** @typedef {import("./dialog.js").Report & {complete: boolean}} Outcome */
+/** @typedef {import("./dialog.js").Report & {complete: boolean, fate?: Fate}} Outcome */
+/** @typedef {import("./removal.js").Fate} Fate */
 
 export const labels = { move: "Move", copy: "Copy", retry: "Retry", remove: "Remove" };
 const pastTense = { move: "Moved", copy: "Copied", retry: "Returned", remove: "Removed" };
@@ -50,7 +51,7 @@ export async function matching(queue, { selector = "", correlationId = "", text 
  * @param {Choice} choice
  * @param {boolean} force
  * @param {Say} say
- * @returns {Promise<{done: number, cause?: string}>}
+ * @returns {Promise<{done: number, cause?: string, fate?: Fate}>}
  */
 async function inPortions(route, { selection, n, portion = n }, force, say) {
   for (let done = 0; ; ) {
@@ -62,11 +63,11 @@ async function inPortions(route, { selection, n, portion = n }, force, say) {
     } catch (/** @type {any} */ e) {
       done += e.done?.done ?? 0;
       if (!done) throw e;
-      return { done, cause: e.message };
+      return { done, cause: e.message, fate: e.done };
     }
     const last = most === n - done || part.done + part.left < most;
     done += part.done;
-    if (last) return { done, cause: part.skipped?.slice(2) };
+    if (last) return { done, cause: part.skipped?.slice(2), fate: part };
     if (part.left) portion = n; // skipped messages would fill the next portion again
   }
 }
@@ -91,10 +92,10 @@ export async function bulk(queue, operation, choose, say) {
     if (selection.selector && term !== (await clusterStatus()).term) { // a new master flags all messages as redelivered
       throw new Error("The master has changed, so the selector may now match other messages. Nothing was done: check the list and try again.");
     }
-    const { done, cause } = await inPortions(route, { selection: { ...selection, to }, n, portion: inOneRequest ? n : portion }, force, say);
+    const { done, cause, fate } = await inPortions(route, { selection: { ...selection, to }, n, portion: inOneRequest ? n : portion }, force, say);
     if (!done) throw new Error(`No message was ${pastTense[operation].toLowerCase()}: ${cause ?? "they have left the queue"}`);
     const complete = done === n, amount = complete ? counted(n, "message") : `${count(done)} of ${counted(n, "message")}`;
-    return { title: `${pastTense[operation]} ${amount} ${where}`, text: complete ? "" : sentence(cause ?? "the others have left the queue"), complete };
+    return { title: `${pastTense[operation]} ${amount} ${where}`, text: complete ? "" : sentence(cause ?? "the others have left the queue"), complete, fate };
   }
 
   /** @type {import("./dialog.js").Submit} */
@@ -114,7 +115,8 @@ export async function bulk(queue, operation, choose, say) {
     const confirmed = await confirmRemoval(title, { method: "POST", path: route, body: selection, action, text });
     if (!confirmed) return null;
     const outcome = await run(`from ${queue}`, say, { force: confirmed.query.force });
-    return { ...outcome, text: `${outcome.text} ${confirmed.undo.text}`, link: confirmed.undo.link };
+    const undo = confirmed.undo(outcome.fate);
+    return { ...outcome, text: `${outcome.text} ${undo.text}`, link: undo.link };
   }
   const fields = [{ name: "name", label: "Destination name", required: true }, { name: "kind", label: "Destination type", options: ["queue", "topic"] }];
   return ask(title, { text, fields, action, submit: toTarget });

@@ -38,5 +38,6 @@ export function moment(time) {
   return new Date(t - t.getTimezoneOffset() * 60000).toISOString().slice(0, 19).replace("T", " ");
 }
 
-/** Converts the times in a text of the API, which are in UTC, to the reader's time zone. */
-export const localTimes = (text) => text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/g, (_, day, time) => moment(`${day}T${time}Z`));
+/** Converts the times in a text of the API to the reader's time zone. */
+export const localTimes = (text) =>
+  text.replace(/(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)( UTC|Z|[+-]\d\d:\d\d)/g, (_, day, time, zone) => moment(`${day}T${time}${zone.replace(" UTC", "Z")}`));

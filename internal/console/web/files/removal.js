@@ -18,6 +18,9 @@ import { sentence } from "./problem.js";
  * @property {string} [restorer] the role that can undo the request; the default is operator
  */
 
+/** @typedef {{permanent?: boolean, bin?: string[]}} Fate of the messages; release 0.4 does not report it */
+/** @typedef {(fate?: Fate) => {text: string, link?: {label: string, href: string}}} Undo describes the undo for the report */
+
 /** @type {(permanent: boolean, restorer?: string) => string} */
 function undoText(permanent, restorer = "operator") {
   if (permanent) return "This cannot be undone.";
@@ -29,7 +32,7 @@ function undoText(permanent, restorer = "operator") {
  * If more arrive meanwhile, it asks again, but only once, because a queue may never stop growing.
  * @param {string} title
  * @param {Removal} request
- * @returns {Promise<{query: Record<string, any>, messages: number, undo: {text: string, link?: {label: string, href: string}}} | null>} undo is for the report
+ * @returns {Promise<{query: Record<string, any>, messages: number, undo: Undo} | null>}
  */
 export async function confirmRemoval(title, { method, path, query = {}, body, action, text = "", restorer }) {
   let refusal = "The bin is disabled.";
@@ -49,8 +52,13 @@ export async function confirmRemoval(title, { method, path, query = {}, body, ac
   const destroysMore = now.permanent && (!first.permanent || now.expected.done > first.expected.done);
   const again = `This now destroys ${counted(now.expected.done, "message")}, and any that arrive before you confirm. ${undoText(true)}`;
   if (destroysMore && !await ask(title, { text: again, action: `${action} permanently`, danger: true })) return null;
-  const link = now.permanent ? undefined : { label: "Open the bin", href: to(["bin"]) };
-  return { query, messages: now.expected.done, undo: { text: undoText(now.permanent, restorer), link } };
+
+  /** @type {Undo} */
+  const undo = ({ permanent = now.permanent, bin = [] } = {}) => ({
+    text: undoText(permanent, restorer) + (bin.length ? ` Its entry is ${bin.join(" and ")}.` : ""),
+    link: permanent ? undefined : { label: "Open the bin", href: to(["bin"]) },
+  });
+  return { query, messages: now.expected.done, undo };
 }
 
 /**
@@ -66,5 +74,6 @@ export const discard = (root, subject, request) => act(root, async () => {
   if (request.next) location.hash = request.next;
   const title = `${request.action}d ${subject}`, taken = answer?.done ?? confirmed.messages; // release 0.4 reports no count
   if (!taken) return { title, text: "It had no messages." };
-  return { title, text: `This removed ${counted(taken, "message")}. ${confirmed.undo.text}`, link: confirmed.undo.link };
+  const { text, link } = confirmed.undo(answer ?? {});
+  return { title, text: `This removed ${counted(taken, "message")}. ${text}`, link };
 });

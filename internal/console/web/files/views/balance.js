@@ -41,8 +41,9 @@ export function subscription(path, query) {
   const root = el("section", {},
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), " / ", client ? `${name} (client ${client})` : name),
       deleteButton(() => root, { client, name }, to(["subscriptions"]))),
-    tiles, balance.root,
-    el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages"), button("Download", save)), messages.root);
+    tiles,
+    el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages"), button("Download", save)),
+    messages.root, balance.root);
 
   async function refresh() {
     const s = await get(["subscription"], { client, name });

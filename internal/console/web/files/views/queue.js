@@ -1,6 +1,6 @@
 import { button, el } from "../dom.js";
 import { get, post } from "../api.js";
-import { age, bytes, count, moment } from "../format.js";
+import { age, bytes, count, localTimes, moment } from "../format.js";
 import { act } from "../act.js";
 import { orMissing } from "../parts.js";
 import { discard } from "../removal.js";
@@ -97,7 +97,7 @@ export default function queue([, name], query) {
     why.dataset.shown = now;
     const focus = why.contains(document.activeElement) ? document.activeElement.textContent : null;
     why.replaceChildren(...reasons.map((r, i) => el("div", { class: "reason " + r.code },
-      el("strong", {}, i === 0 ? sentence(r.text) : "Also: " + r.text), r.evidence && el("ul", {}, r.evidence.map((e) => el("li", {}, e))), r.remedy && r.code !== "paused" && el("p", {}, "→ " + r.remedy), el("p", { class: "actions" }, remedies(r, clients)))));
+      el("strong", {}, i === 0 ? sentence(r.text) : "Also: " + r.text), r.evidence && el("ul", {}, r.evidence.map((e) => el("li", {}, localTimes(e)))), r.remedy && r.code !== "paused" && el("p", {}, "→ " + r.remedy), el("p", { class: "actions" }, remedies(r, clients)))));
     [...why.querySelectorAll("button")].find((b) => b.textContent === focus)?.focus();
   }
   return orMissing({ root, refresh }, "This queue does not exist. If it was deleted, its messages may be in the bin.");
