@@ -61,6 +61,7 @@ func TestBrowser(t *testing.T) {
 	prepareXABranch(ctx, t, master.OpenWire)
 	for _, view := range [][3]string{
 		{"#/topics", "Topics", "prices"}, {"#/subscriptions", "Durable subscribers", "ann"}, {"#/connections", "Connections", "painter"},
+		{"#/queues/paint", "paint", "painter"},
 		{"#/scheduled", "Scheduled messages", "queue://later"}, {"#/transactions", "Prepared transactions", "prepared"},
 	} {
 		page.Visit(consoles[master], view[0])
@@ -173,7 +174,10 @@ func prepareXABranch(ctx context.Context, t *testing.T, address string) {
 	}
 	m := &wire.Message{Kind: wire.TypeMessage, ProducerID: p.Producer(1), Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "orders"}, Persistent: true,
 		MessageID: &wire.MessageID{ProducerID: p.Producer(1), ProducerSequenceID: 1}, TransactionID: x}
-	for _, c := range []wire.Command{step(wire.Begin), m, step(wire.End), step(wire.Prepare)} {
+	plain := *m
+	plain.Destination, plain.TransactionID = &wire.Destination{Kind: wire.TypeQueue, Name: "paint"}, nil
+	plain.MessageID = &wire.MessageID{ProducerID: p.Producer(1), ProducerSequenceID: 2}
+	for _, c := range []wire.Command{step(wire.Begin), m, step(wire.End), step(wire.Prepare), &plain} {
 		if err := p.Ask(ctx, c); err != nil {
 			t.Fatalf("%T: %v", c, err)
 		}

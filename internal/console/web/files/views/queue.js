@@ -7,6 +7,7 @@ import { discard } from "../removal.js";
 import { table } from "../table.js";
 import { deadLetterSection } from "../dead_letters.js";
 import { policySection } from "../policy.js";
+import { producerSection } from "../producers.js";
 import { Rates } from "../spark.js";
 import { sendTo } from "../send.js";
 import { messages } from "../messages.js";
@@ -35,13 +36,14 @@ export default function queue([, name], query) {
     { label: "Last acknowledgement", value: (c) => (c.lastAck ? `${age(c.lastAck)} ago, at ${moment(c.lastAck)}` : "never") },
   ], { key: (c) => c.id, empty: "This queue has no consumers." });
   const content = messages(path, query);
+  const producers = producerSection(name);
   const balance = balanceSection();
   const charts = historySection("History", [...path, "history"], messageCharts);
   const root = el("section", {},
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", name, " ", badges),
       button("Send …", () => sendTo(root, path), { role: "operator" }), pause,
       button("Purge …", purge, { role: "operator", danger: true }), button("Delete …", drop, { role: "admin", danger: true })),
-    tiles, el("h2", {}, "Diagnosis"), why, content.root, el("h2", {}, "Consumers"), consumers.root, charts.root, balance.root);
+    tiles, el("h2", {}, "Diagnosis"), why, content.root, el("h2", {}, "Consumers"), consumers.root, producers.root, charts.root, balance.root);
 
   const deadLetters = deadLetterSection(path, () => root.dispatchEvent(new Event("now")));
   const policy = policySection("queue://" + name);
@@ -87,7 +89,7 @@ export default function queue([, name], query) {
       tile("Size", bytes(q.bytes)));
     tell(reasons, clients);
     consumers.fill(clients);
-    await Promise.all([charts.refresh(), balance.fill(q.balance), content.refresh(q)]);
+    await Promise.all([producers.refresh(), charts.refresh(), balance.fill(q.balance), content.refresh(q)]);
   }
 
   /** Shows the reasons. Those that stay the same are left alone, and a button that has the focus keeps it. */
