@@ -134,7 +134,7 @@ func TestConfigCheck(t *testing.T) {
 			if filepath.Base(file) == "peers.xml" {
 				t.Setenv("QUORATE_SELF", "node1:61619") // this machine is not in the file's list of peers
 			}
-			stdout, stderr, got := quorate(t, "config", "check", "-q", file)
+			stdout, stderr, got := quorate(t, "config", "check", file)
 			if got != code || stderr != "" {
 				t.Errorf("exit code %d, want %d; %s", got, code, stderr)
 			}

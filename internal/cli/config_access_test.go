@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/spf13/pflag"
 )
 
 func TestConfigCheckNamesLimitedUsers(t *testing.T) {
@@ -27,18 +25,15 @@ func TestConfigCheckNamesLimitedUsers(t *testing.T) {
 	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var out strings.Builder
-	if err := configCheck(t.Context(), &out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
-		t.Fatal(err, out.String())
-	}
+	out := must(t, "config", "check", file)
 	for text, want := range map[string]bool{
 		"olga has the console role operator only": true, "prom has the console role": false, "root has the console role": false,
 		"activemq.xml:8: olga, prom cannot use another user's durable subscription": true,
 		"connector east cannot start unless its user olga":                          true, "connector west cannot": false,
 		"bridge cannot log in as olga, prom:": true,
 	} {
-		if strings.Contains(out.String(), text) != want {
-			t.Errorf("%q: want %t in:\n%s", text, want, out.String())
+		if strings.Contains(out, text) != want {
+			t.Errorf("%q: want %t in:\n%s", text, want, out)
 		}
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/spf13/pflag"
 )
 
 func TestConfigCheckNamesEntriesForConsumerQueues(t *testing.T) {
@@ -20,12 +18,9 @@ func TestConfigCheckNamesEntriesForConsumerQueues(t *testing.T) {
 	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var out strings.Builder
-	if err := configCheck(t.Context(), &out, &settings{file: file, set: new(pflag.FlagSet)}, true, false); err != nil {
-		t.Fatal(err)
-	}
+	out := must(t, "config", "check", file)
 	const want = "activemq.xml:4: sam can create the queues Consumer.shop.VirtualTopic.> only"
-	if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "Consumer.till") {
-		t.Errorf("got:\n%s\nwant only the note %q", got, want)
+	if !strings.Contains(out, want) || strings.Contains(out, "Consumer.till") {
+		t.Errorf("got:\n%s\nwant only the note %q", out, want)
 	}
 }

@@ -66,7 +66,7 @@ func TestLoginFiles(t *testing.T) {
 	if !slices.Equal(slices.Compact(files), []string{"login.config", "users.properties", "groups.properties", "jolokia-access.xml"}) {
 		t.Errorf("AccessFiles = %q", files)
 	}
-	if !strings.Contains(report, `groups.properties:3: warning: user "bob" is not in group "guests"`) {
+	if !strings.Contains(report, `groups.properties:3: user "bob" is not in group "guests"`) {
 		t.Errorf("no warning about the space in groups.properties: %s", report)
 	}
 	cfg, report = loadAccess(t, Sources{File: "testdata/access/conf/activemq.xml", Define: map[string]string{"java.security.auth.login.config": "testdata/nowhere"}})
@@ -95,7 +95,7 @@ func TestSimpleUsers(t *testing.T) {
 			t.Errorf("%s with %q: got %q, want %q", c.user, c.password, got, c.groups)
 		}
 	}
-	if strings.Contains(report, "s3cret") || !strings.Contains(report, `"bob">: warning: the user has no password`) {
+	if strings.Contains(report, "s3cret") || !strings.Contains(report, `"bob">: the user has no password`) {
 		t.Errorf("got %s", report)
 	}
 }
@@ -154,7 +154,7 @@ func TestLoginsByCertificate(t *testing.T) {
 		}
 		var closed []string
 		for line := range strings.Lines(report) {
-			if before, _, ok := strings.Cut(line, ": warning: no client can log in on this connector"); ok {
+			if before, _, ok := strings.Cut(line, ": no client can log in on this connector"); ok {
 				closed = append(closed, before[strings.LastIndexByte(before, ' ')+1:])
 			}
 		}
@@ -312,9 +312,9 @@ func TestEmptyValuesAreReported(t *testing.T) {
 	const origins = `<transportConnectors><transportConnector uri="ws://127.0.0.1:61614?allowedOrigins=${EMPTY}"/></transportConnectors>`
 	for inside, want := range map[string]string{
 		user("${EMPTY}"): "refused: <authenticationUser>: the placeholder for the password is empty",
-		user(""):         "warning: the password is empty",
-		strings.Replace(origins, "${EMPTY}", "#{systemEnvironment['EMPTY']}", 1): "${EMPTY}: warning: its value is empty",
-		origins: "${EMPTY}: warning: its value is empty",
+		user(""):         ": the password is empty",
+		strings.Replace(origins, "${EMPTY}", "#{systemEnvironment['EMPTY']}", 1): "warning: ${EMPTY}: its value is empty",
+		origins: "warning: ${EMPTY}: its value is empty",
 	} {
 		if _, report := loadAccess(t, Sources{Environ: []string{"EMPTY="}, document: []byte(`<broker>` + inside + `</broker>`)}); !strings.Contains(report, want) {
 			t.Errorf("%s\ngot  %s\nwant %s", inside, report, want)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -25,6 +26,9 @@ var policyEffects = map[string]Effect{
 	"queuePrefetch": NewConsumers, "topicPrefetch": NewConsumers, "durableTopicPrefetch": NewConsumers, "queueBrowserPrefetch": NewConsumers,
 	"alwaysRetroactive": NewConsumers, "prioritizedMessages": NewDestinations,
 }
+
+// PolicyEffect returns when a changed attribute of a destination's policy takes effect.
+func PolicyEffect(attribute string) Effect { return cmp.Or(policyEffects[attribute], Immediately) }
 
 // An Action is the kind of a Change.
 type Action string

@@ -43,7 +43,7 @@ func TestInvalidReplicationTLS(t *testing.T) {
 		{ssl + `certificateName="node"`, sslStore, `other nodes with the same trustStore will reject this node's certificate: the certificate of CN=broker is valid for localhost, 127.0.0.1, but not for node`},
 		{ssl, `<sslContext keyStore="old.pem" trustStore="trust.pem"/>`, `other nodes with the same trustStore will reject this node's certificate: the certificate of CN=old: x509: certificate has expired`},
 		{ssl + `certificateName="no de"`, sslStore, `refused: replicatedLevelDB certificateName="no de": "no de": a host name may contain only`},
-		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, because replication uses no certificates`},
+		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `warning: replicatedLevelDB plainLinks="true": it has no effect, because replication uses no certificates`},
 		{`peers="ssl://localhost:7001,ssl://localhost:7002" bind="localhost:7001"`, sslStore, `bind="ssl://…" to encrypt replication`},
 		{`zkAddress="ssl://localhost:7001"`, sslStore, `zkSecure="true" to encrypt ZooKeeper connections`},
 	} {

@@ -38,6 +38,14 @@ type Finding struct {
 	option   bool   // a JVM option that has no effect
 }
 
+// Label returns the word that reports print for f. A setting with a warning is never called honoured or mapped.
+func (f *Finding) Label() string {
+	if f.Warning && f.Verdict < Ignored {
+		return "warning"
+	}
+	return f.Verdict.String()
+}
+
 // name returns the flag or variable that set a value.
 func (f *Finding) name() string {
 	name, _, _ := strings.Cut(f.What, "=")
@@ -73,9 +81,9 @@ func (r *Report) Warnings() []Finding {
 // replacements.
 func (r *Report) Options() []Finding { return r.filter(func(f Finding) bool { return f.option }) }
 
-// Count returns the number of findings with the verdict v.
-func (r *Report) Count(v Verdict) int {
-	return len(r.filter(func(f Finding) bool { return f.Verdict == v }))
+// Labelled returns the findings with the given [Finding.Label].
+func (r *Report) Labelled(label string) []Finding {
+	return r.filter(func(f Finding) bool { return f.Label() == label })
 }
 
 func (r *Report) filter(keep func(Finding) bool) []Finding {
@@ -113,11 +121,8 @@ func (r *Report) Text(f Finding) string {
 	if f.Line > 0 {
 		b.WriteString(r.At(f.Line) + ": ")
 	}
-	fmt.Fprintf(&b, "%s: %s", f.Verdict, f.What)
-	switch {
-	case f.Warning:
-		fmt.Fprintf(&b, ": warning: %s", f.Reason)
-	case f.Reason != "":
+	fmt.Fprintf(&b, "%s: %s", f.Label(), f.What)
+	if f.Reason != "" {
 		fmt.Fprintf(&b, ": %s", f.Reason)
 	}
 	return b.String()

@@ -97,7 +97,7 @@ func TestDefinitions(t *testing.T) {
 	for _, f := range report.Warnings() {
 		got = append(got, report.Text(f))
 	}
-	for _, want := range []string{"did you mean activemq.data?", "${name}: warning: its value has quotes", "${dir}: warning", "set the variable ACTIVEMQ_DATA"} {
+	for _, want := range []string{"did you mean activemq.data?", "warning: ${name}: its value has quotes", "warning: ${dir}", "set the variable ACTIVEMQ_DATA"} {
 		if !strings.Contains(strings.Join(got, "\n"), want) {
 			t.Errorf("%q is not reported: %q", want, got)
 		}

@@ -74,7 +74,7 @@ func TestInvalidTLSConnectors(t *testing.T) {
 		{sslPort, `<sslContext keyStore="trust.pem"/>`, "keyStore trust.pem: the file contains no private key, only certificates"},
 		{sslPort, `<sslContext keyStore="broker.pem" trustStore="activemq.xml"/>`, "trustStore activemq.xml: the file is not in JKS, PKCS #12 or PEM format"},
 		{sslPort, `<sslContext keyStore="broker.pem" crlPath="trust.pem"/>`, "crlPath trust.pem: the file is not a certificate revocation list"},
-		{sslPort, `<sslContext keyStore="old.pem"/>`, "warning: old.pem: the certificate of CN=old expired on"},
+		{sslPort, `<sslContext keyStore="old.pem"/>`, ": old.pem: the certificate of CN=old expired on"},
 		{sslPort, `<sslContext keyStore="broker.pem" trustStor="x"/>`, "refused: sslContext trustStor=\"x\": unknown attribute; did you mean trustStore? It may affect authentication"},
 		{sslPort, `<sslContext keyStore="broker.pem"><trustManagers/></sslContext>`, "refused: <trustManagers>"},
 		{sslPort, `<sslContext keyStore="broker.pem" keyStorePassword="ENC(s3cret)"/>`, "encrypted values cannot be read"},

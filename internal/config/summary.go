@@ -35,5 +35,18 @@ func (c *Config) Summary() []string {
 	return []string{node, "store in " + s.Dir + ", other data in " + c.DataDir, clients, limits}
 }
 
+// Admission describes how a node joins the cluster. It returns "" for a single node.
+func (s *Store) Admission() string {
+	switch {
+	case s.Election == Alone:
+		return ""
+	case s.SecurityToken != "":
+		return "a new node joins if it has the securityToken"
+	case s.TLS:
+		return "a new node joins if it has a trusted certificate"
+	}
+	return "there is no securityToken: the nodes trust each other at the cluster's first start, and a later node needs quorate cluster approve"
+}
+
 // formatWholeMB formats a size rounded down to whole megabytes.
 func formatWholeMB(n int64) string { return FormatBytes(n &^ (mib - 1)) }

@@ -39,7 +39,7 @@ func TestPaths(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg, report, err := Load(Sources{Flags: map[string]string{"data": "~/broker"}})
-	if err != nil || cfg.DataDir != filepath.Join(wd, "~/broker") || report.Count(Mapped) != 1 {
+	if err != nil || cfg.DataDir != filepath.Join(wd, "~/broker") || len(report.Labelled("mapped")) != 1 {
 		t.Errorf("got %+v, %v", cfg, err)
 	}
 }
@@ -119,7 +119,7 @@ func TestForeignSyntax(t *testing.T) {
 // A variable that differs from a known one only in case is ignored with a hint.
 func TestLowerCaseVariables(t *testing.T) {
 	_, report, err := Load(Sources{Environ: []string{"quorate_weight=2", "Quorate_other=1", "QUORATE_LOG_LEVEL=Warning"}})
-	if err != nil || len(report.Warnings()) != 1 || !strings.Contains(report.Text(report.Warnings()[0]), "QUORATE_WEIGHT") || report.Count(Mapped) != 1 {
+	if err != nil || len(report.Warnings()) != 1 || !strings.Contains(report.Text(report.Warnings()[0]), "QUORATE_WEIGHT") || len(report.Labelled("mapped")) != 1 {
 		t.Errorf("got %+v, %v", report.Findings, err)
 	}
 }

@@ -13,6 +13,14 @@ type ConfigDiff struct {
 	Restart  bool           `json:"restart"`            // a change needs a restart, so a reload is refused
 	Warnings []string       `json:"warnings,omitempty"` // new findings of the configuration check, such as ignored attributes
 	Drops    []string       `json:"drops,omitempty"`    // pending messages that lower limits or changed routes would drop, so a reload must be forced
+
+	Destinations []DestinationChanges `json:"destinations,omitempty"` // what the changes mean for each queue and topic
+}
+
+// DestinationChanges lists the effective settings and routes that change in the same way for some destinations.
+type DestinationChanges struct {
+	Names   []string       `json:"names"`   // such as queue://orders; a pattern also stands for destinations that do not exist yet
+	Changes []ConfigChange `json:"changes"` // Setting is an attribute, or "route"
 }
 
 // A ConfigChange is one difference between two configurations. It contains no secret.
@@ -32,8 +40,8 @@ func (c ConfigChange) String() string {
 	switch {
 	case c.Old == "" && c.New == "":
 		return c.Action + " " + subject
-	case c.Action == "added":
-		return fmt.Sprintf("added %s: %s", subject, c.New)
+	case c.Action != "changed":
+		return fmt.Sprintf("%s %s: %s", c.Action, subject, c.Old+c.New)
 	}
 	orNone := func(text string) string {
 		if text == "" {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
@@ -33,11 +34,20 @@ func explain(cfg *config.Config, report *config.Report, c *master.Config, d mess
 		Destination: d.String(), File: report.File,
 		Policy:     console.ExplainedEntry{Pattern: p.Entry.Pattern, From: p.Entry.At},
 		Redelivery: console.ExplainedEntry{Pattern: p.Redelivery.Pattern, From: p.Redelivery.At},
+		Settings:   explainSettings(&p),
 		Limits:     sharedLimits(cfg, report, c.Limits),
 	}
 	for _, o := range p.Others {
 		x.Others = append(x.Others, console.ExplainedEntry{Pattern: o.Pattern, From: o.At})
 	}
+	for _, w := range c.Virtual.Explain(d) {
+		x.Routing = append(x.Routing, console.ExplainedWay{Verb: w.Verb, Other: w.Other, When: w.When, From: w.From})
+	}
+	return x
+}
+
+// explainSettings returns the settings of a policy in the notation of the configuration file.
+func explainSettings(p *policy.Explanation) (settings []console.ExplainedSetting) {
 	sizes := map[string]bool{}
 	for _, k := range config.Keys() {
 		sizes[k.Name] = k.Type == "size"
@@ -50,12 +60,9 @@ func explain(cfg *config.Config, report *config.Report, c *master.Config, d mess
 		if v.Name == "enableAudit" && p.Entry.At != "" { // as in ActiveMQ, any entry turns it on
 			s.Default = "true"
 		}
-		x.Settings = append(x.Settings, s)
+		settings = append(settings, s)
 	}
-	for _, w := range c.Virtual.Explain(d) {
-		x.Routing = append(x.Routing, console.ExplainedWay{Verb: w.Verb, Other: w.Other, When: w.When, From: w.From})
-	}
-	return x
+	return settings
 }
 
 // sharedLimits returns the limits that all destinations share.

@@ -61,6 +61,9 @@ func (n *Node) readCandidate() (*candidate, error) {
 		c.diff.Changes, c.diff.Restart = append(c.diff.Changes, removed...), true
 	}
 	c.diff.Drops = n.drops(c.dropSettings())
+	if len(c.diff.Changes) > 0 {
+		c.diff.Destinations = destinationChanges(&old.messaging, &c.messaging, n.knownDestinations())
+	}
 	return c, nil
 }
 

@@ -175,7 +175,7 @@ func startCanaryNode(t *testing.T, r *run, name string) *canaryNode {
 }
 
 func (n *canaryNode) command(line string) *exec.Cmd {
-	if line != "config check" { // config check takes the file as an argument
+	if !strings.HasPrefix(line, "config check") { // config check takes the file as an argument
 		line += " --config"
 	}
 	cmd := command(append(strings.Fields(line), n.file)...)
@@ -185,7 +185,7 @@ func (n *canaryNode) command(line string) *exec.Cmd {
 
 // readCommands checks the output of the commands that describe a node. Some fail on a node that is not a master.
 func (n *canaryNode) readCommands(check func(source, text, want string)) {
-	commands := map[string]string{"config check": "honoured", "status": "", "status --json": `"role"`, "cluster status": "", "cluster status --json": "", "site status": ""}
+	commands := map[string]string{"config check --all": "honoured", "config check --json": "honoured", "status": "", "status --json": `"role"`, "cluster status": "", "cluster status --json": "", "site status": ""}
 	if n.name == "main" {
 		for _, line := range []string{"bstat", "dstat", "query", "queue list", "explain queue kept"} {
 			commands[line] = "kept"

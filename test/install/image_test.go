@@ -71,7 +71,7 @@ func TestImageLogins(t *testing.T) {
 			t.Errorf("console: status %d for %s, want %d", got, login, want)
 		}
 	}
-	output := quorate.expect(0, "ACTIVEMQ_CONNECTION_USER", "config", "check", "/opt/apache-activemq/conf/activemq.xml")
+	output := quorate.expect(0, "ACTIVEMQ_CONNECTION_USER", "config", "check", "--all", "/opt/apache-activemq/conf/activemq.xml")
 	podman(t).run("stop", "--time=120", id)
 	podman(t).expect(0, "code 0", "inspect", "--format=code {{.State.ExitCode}}", id)
 	if output += podman(t).expect(0, "no JMX port", "logs", id); strings.Contains(output, "s3cret") {

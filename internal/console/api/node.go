@@ -33,7 +33,7 @@ type ConfigSetting struct {
 type ConfigFinding struct {
 	At      string `json:"at,omitempty"` // FILE:LINE; empty for a flag or a variable
 	Setting string `json:"setting"`
-	Verdict string `json:"verdict"` // honoured, mapped or ignored
+	Verdict string `json:"verdict"` // honoured, mapped, ignored, warning or refused
 	Warning bool   `json:"warning,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 }
@@ -102,7 +102,7 @@ func configuration(c *call) (any, error) {
 		out.Settings = append(out.Settings, ConfigSetting(s))
 	}
 	for _, f := range report.Findings {
-		out.Findings = append(out.Findings, findingOf(report, f))
+		out.Findings = append(out.Findings, FindingOf(report, f))
 	}
 	for _, f := range report.ConfFiles() {
 		out.Files = append(out.Files, ConfigFile(f))
@@ -110,8 +110,9 @@ func configuration(c *call) (any, error) {
 	return out, nil
 }
 
-func findingOf(report *config.Report, f config.Finding) ConfigFinding {
-	out := ConfigFinding{Setting: f.What, Verdict: f.Verdict.String(), Warning: f.Warning, Reason: f.Reason}
+// FindingOf converts a finding of report.
+func FindingOf(report *config.Report, f config.Finding) ConfigFinding {
+	out := ConfigFinding{Setting: f.What, Verdict: f.Label(), Warning: f.Warning, Reason: f.Reason}
 	if f.Line > 0 {
 		out.At = report.At(f.Line)
 	}
