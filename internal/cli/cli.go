@@ -141,6 +141,7 @@ store. One node is the master and serves clients. If it fails, another node take
 Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 
   quorate demo                                    run three nodes on this machine
+  quorate init --nodes node1,node2,node3          write the files of a secure cluster
   quorate start --config conf/activemq.xml        start a node in the background
   quorate cluster status                          show the master and the state of each node
   quorate drill                                   change the master and measure the effect`,
@@ -154,6 +155,7 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 		return usageError{fmt.Errorf("%w%s; see %s --help", err, explainUnknownURL(c, err), c.CommandPath())}
 	})
 	root.AddGroup(
+		&cobra.Group{ID: "setup", Title: "Setup commands:"},
 		&cobra.Group{ID: "node", Title: "Node commands:"},
 		&cobra.Group{ID: "cluster", Title: "Cluster commands:"},
 		&cobra.Group{ID: "message", Title: "Messaging commands:"},
@@ -166,6 +168,7 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 			root.AddCommand(c)
 		}
 	}
+	add("setup", initCommand(), installCommand(), renewCommand())
 	add("node", startCommand(), stopCommand(), restartCommand(), statusCommand(), withoutJSON(consoleCommand(world), "for a log in JSON, use --log-format=json"))
 	add("cluster", withoutJSON(demoCommand(), "it shows the logs of its nodes"), clusterCommand(), siteCommand(), doctorCommand(), drillCommand())
 	add("message", producerCommand(), consumerCommand(), queueCommand(), topicCommand(), messageCommand(), binCommand(), subscriptionCommand(), connectionCommand(), jobCommand(), transactionCommand(), migrateCommand(), importCommand())

@@ -38,6 +38,7 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	if err != nil && !errors.Is(err, home.ErrNoConfiguration) {
 		return nil, err
 	}
+	src.LookupHost = lookupHost
 	given := *src
 	in, err := completeSources(src, h, err)
 	if err == nil {

@@ -41,6 +41,9 @@ func parseHosts(text, defaultPort string) ([]string, error) {
 	return list, nil
 }
 
+// ParsePeers parses a list of nodes as the attribute peers does, and returns their canonical addresses.
+func ParsePeers(text string) ([]string, error) { return parseHosts(text, "61619") }
+
 // splitHosts splits a list of addresses. Spaces around a colon do not separate addresses.
 func splitHosts(text string) []string {
 	fields := strings.FieldsFunc(strings.Join(strings.Fields(text), " "), func(r rune) bool { return r == ',' || r == ';' })

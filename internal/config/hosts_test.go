@@ -128,3 +128,18 @@ func TestLoopbackName(t *testing.T) {
 		t.Error("0.0.0.0 is accepted as the advertised host name")
 	}
 }
+
+func TestNodeFindsItselfByLookup(t *testing.T) {
+	addresses := map[string][]string{"mq1.test": {"192.0.2.1"}, "mq2.test": {"192.0.2.2", "127.0.1.1"}, "alias.test": {"127.0.1.1"}}
+	for peers, want := range map[string]string{
+		"mq1.test,mq2.test,unknown.test": "mq2.test:61619",
+		"mq1.test,mq2.test,alias.test":   "",
+		"mq1.test,a.test,b.test":         "",
+		"mq1.test,mq2.test,localhost":    "localhost:61619",
+	} {
+		cfg, _, err := Load(Sources{Flags: map[string]string{"peers": peers}, LookupHost: func(name string) []string { return addresses[name] }})
+		if (err != nil) != (want == "") || err == nil && cfg.Store.Self != want {
+			t.Errorf("%s: error %v, want the node %q", peers, err, want)
+		}
+	}
+}

@@ -84,7 +84,7 @@ var nodeKeys = []Key{
 		set: addresses(func(t *target) *[]string { return &t.cfg.Store.Peers }, "61619"),
 		Doc: "Replication addresses of all nodes, including this node. The list must be the same on every node. It is the alternative to `zkAddress`. Quorate only."},
 	{Name: "store.self", Flag: "self", Env: "QUORATE_SELF", XML: []string{pathReplicated + "@self"},
-		Type: "address", Without: "the entry of `peers` that matches `bind`, `hostname` or an address of this machine",
+		Type: "address", Without: "the entry of `peers` that matches `bind`, `hostname` or an address of this machine, or else whose name resolves to such an address",
 		set: address(func(t *target) *string { return &t.cfg.Store.Self }, "61619"),
 		Doc: "This node's entry in `peers`."},
 	{Name: "store.bind", Flag: "bind", Env: "QUORATE_BIND", XML: []string{pathReplicated + "@bind"},

@@ -18,6 +18,10 @@ type Sources struct {
 	Environ []string          // NAME=value, as returned by os.Environ
 	Options []string          // JVM options, such as -Xmx1g and -Dname=value
 
+	// LookupHost returns the addresses of a name, or none. Load calls it only if no peer has this machine's host name or
+	// one of its addresses. It may be nil.
+	LookupHost func(name string) []string
+
 	document []byte // replaces the content of File in tests
 }
 
@@ -40,6 +44,7 @@ func Load(src Sources) (*Config, *Report, error) {
 // Locate returns a configuration for finding a node's data directory, store, socket and PID file.
 // Unlike Load, it succeeds even if lines of the configuration are refused.
 func Locate(src Sources) (*Config, error) {
+	src.LookupHost = nil // a command must not wait for DNS
 	l, err := readSources(src)
 	if err != nil {
 		return nil, err

@@ -174,24 +174,38 @@ func (l *loader) findSelf(s *Store) {
 		l.amend("store.self", Refused, "not one of the peers "+strings.Join(s.Peers, ", "))
 		return
 	}
-	var matching []string
-	local := localHosts(s.Hostname)
+	var candidates []string
 	_, bindPort, _ := net.SplitHostPort(s.Bind)
 	for _, p := range s.Peers {
-		host, port, _ := net.SplitHostPort(p)
-		switch {
+		switch _, port, _ := net.SplitHostPort(p); {
 		case p == s.Bind:
 			s.Self = p
 			return
-		case local[strings.ToLower(host)] && (bindPort == "" || port == bindPort):
-			matching = append(matching, p)
+		case bindPort == "" || port == bindPort:
+			candidates = append(candidates, p)
 		}
 	}
+	local := localHosts(s.Hostname)
+	matching := withHost(candidates, func(host string) bool { return local[strings.ToLower(host)] })
+	if len(matching) == 0 && s.Hostname == "" && l.src.LookupHost != nil { // a full name or an alias of this machine
+		isLocal := func(address string) bool { return local[address] || net.ParseIP(address).IsLoopback() }
+		matching = withHost(candidates, func(host string) bool {
+			return net.ParseIP(host) == nil && slices.ContainsFunc(l.src.LookupHost(host), isLocal)
+		})
+	}
 	if len(matching) != 1 {
-		l.amend("store.peers", Refused, "cannot determine which of the peers is this node: set self (--self)")
+		l.amend("store.peers", Refused, "cannot determine which of the peers is this node: set self, --self or QUORATE_SELF to its entry")
 		return
 	}
 	s.Self = matching[0]
+}
+
+// withHost returns the addresses whose hosts keep accepts.
+func withHost(addresses []string, keep func(host string) bool) []string {
+	return slices.DeleteFunc(slices.Clone(addresses), func(a string) bool {
+		host, _, _ := net.SplitHostPort(a)
+		return !keep(host)
+	})
 }
 
 // localHosts returns the names and addresses of this machine.

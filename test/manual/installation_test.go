@@ -5,72 +5,138 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/quorate/quorate/internal/testkit/hosts"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestClusterSetup follows the procedure of docs/installation.md for a cluster with peers. Three
-// directories replace the machines, and free loopback ports replace their addresses.
-func TestClusterSetup(t *testing.T) {
-	blocks := slices.DeleteFunc(parseFile("docs/installation.md").blocks, func(b block) bool { return b.heading != "With a list of peers" })
-	if len(blocks) != 4 {
-		t.Fatalf("the procedure has %d code blocks, want 4: configure, start, check and send", len(blocks))
-	}
-	config, startNode, check, send := blocks[0].text(), blocks[1].text(), blocks[2].text(), blocks[3].text()
-
-	var pairs []string
-	for n := 1; n <= 3; n++ {
-		for _, port := range []int{61613, 61616, 61619} {
-			pairs = append(pairs, fmt.Sprintf("node%d:%d", n, port), freeAddress())
+// scriptsOf returns the n shell scripts in a section of a page.
+func scriptsOf(t *testing.T, page, heading string, n int) (scripts []string) {
+	t.Helper()
+	for _, b := range parseFile(page).blocks {
+		if b.heading == heading && b.language == "sh" {
+			scripts = append(scripts, b.text())
 		}
 	}
-	loopback := strings.NewReplacer(pairs...)
+	if len(scripts) != n {
+		t.Fatalf("%s has %d scripts under %q, want %d", page, len(scripts), heading, n)
+	}
+	return scripts
+}
 
+// A site has three hosts with an unpacked archive each, and the operator's machine. The hosts' addresses replace the
+// names in the manual, and cp replaces scp.
+type site struct {
+	t        *testing.T
+	nodes    []shell
+	operator shell
+	names    *strings.Replacer
+	homes    string // has the home directory of each host, under its address
+}
+
+func newSite(t *testing.T) *site {
+	s := &site{t: t, homes: t.TempDir()}
 	// A node finds its installation by the real path of the program, so each directory gets a copy.
 	// The copies are written before other tests run, because a concurrent fork would inherit the
 	// open file and cause "text file busy".
 	program := must(os.ReadFile(must(proc.LabBinary())))
-	var machines []shell
-	for n := 1; n <= 3; n++ {
-		dir := t.TempDir()
-		file := loopback.Replace(strings.ReplaceAll(config, "0.0.0.0", fmt.Sprint("node", n)))
-		err := errors.Join(os.Mkdir(dir+"/bin", 0o755), os.WriteFile(dir+"/bin/quorate", program, 0o755),
-			os.Mkdir(dir+"/conf", 0o755), os.WriteFile(dir+"/conf/activemq.xml", []byte(file), 0o644))
-		if err != nil {
+	unpack := func(name string) string {
+		dir := filepath.Join(s.homes, name)
+		if err := errors.Join(os.MkdirAll(dir+"/bin", 0o755), os.Mkdir(dir+"/conf", 0o755), os.WriteFile(dir+"/bin/quorate", program, 0o755)); err != nil {
 			t.Fatal(err)
 		}
-		machines = append(machines, shell{dir: dir})
+		return dir
 	}
-	t.Parallel()
+	var names []string
+	for i, host := range hosts.New(t, 3).Hosts {
+		names = append(names, fmt.Sprint("node", i+1), host.IP)
+		s.nodes = append(s.nodes, shell{dir: unpack(host.IP), prefix: host.Prefix})
+	}
+	s.operator, s.names = shell{dir: unpack("operator")}, strings.NewReplacer(names...)
+	return s
+}
 
-	onAll := func(ctx context.Context, script string) {
-		var running sync.WaitGroup
-		for _, m := range machines {
-			running.Go(func() {
-				if _, err := m.run(ctx, script); err != nil {
-					t.Error(err)
-				}
-			})
+func (s *site) run(ctx context.Context, on shell, script string) (string, error) {
+	return on.run(ctx, fmt.Sprintf("PATH=~/bin:$PATH\nscp() { cp -r \"$2\" '%s'/\"${3%%:}\"; }\n%s", s.homes, s.names.Replace(script)))
+}
+
+// operate runs a script on the operator's machine, and requires the texts in its output.
+func (s *site) operate(ctx context.Context, script string, want ...string) string {
+	s.t.Helper()
+	out, err := s.run(ctx, s.operator, script)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, text := range want {
+		if !strings.Contains(out, text) {
+			s.t.Errorf("%s: the output lacks %q:\n%s", script, text, out)
 		}
-		running.Wait()
 	}
-	t.Cleanup(func() { onAll(context.Background(), "bin/quorate stop") })
+	return out
+}
+
+func (s *site) onEachNode(ctx context.Context, script string) {
+	var running sync.WaitGroup
+	for _, n := range s.nodes {
+		running.Go(func() {
+			if _, err := s.run(ctx, n, script); err != nil {
+				s.t.Error(err)
+			}
+		})
+	}
+	if running.Wait(); s.t.Failed() {
+		s.t.FailNow()
+	}
+}
+
+// TestClusterSetup follows docs/installation.md from empty hosts to a Spring Boot application, and then renews the
+// certificate as docs/access.md says.
+func TestClusterSetup(t *testing.T) {
+	steps := scriptsOf(t, "docs/installation.md", "With TLS and logins", 5)
+	write, distribute, install, check, send := steps[0], steps[1], steps[2], steps[3], steps[4]
+	renewal := scriptsOf(t, "docs/access.md", "Renew or revoke a certificate", 2)
+	s := newSite(t)
+	t.Parallel()
 	ctx := testContext(t)
-	startNode = strings.Replace(startNode, "quorate start", "quorate start --wait 2m", 1) // for a busy machine
-	if onAll(ctx, "export QUORATE_CONSOLE=off\n"+startNode); t.Failed() {
-		return
+
+	printed := s.operate(ctx, write)
+	command := func(name string) string {
+		return strings.Join(regexp.MustCompile(`(?m)^ +`+name+` .*\n`).FindAllString(printed, -1), "")
 	}
-	for _, m := range machines {
+	s.operate(ctx, command("scp"))
+	t.Cleanup(func() { s.onEachNode(context.Background(), "! quorate status || quorate stop") })
+	s.onEachNode(ctx, install)
+	eventually(ctx, t, func() error {
+		_, err := s.run(ctx, s.operator, check)
+		return err
+	})
+	s.operate(ctx, check+send, "1 acknowledged")
+	s.onEachNode(ctx, `quorate config check --strict conf/activemq.xml; [ -z "$(find conf -type f -perm /077)" ]`)
+
+	const asApplication = `QUORATE_URL_USER=app QUORATE_URL_PASSWORD=$(sed -n 's/.*password=//p' quorate-cluster/client/application.properties)`
+	s.operate(ctx, check+asApplication+"\n! quorate queue list", "role")
+
+	if proc.Long {
+		classes := strings.TrimSpace(string(must(exec.Command(root+"/scripts/jms.sh", "6.4.1", "boot").Output())))
+		java := strings.NewReplacer("java ", must(exec.LookPath("java"))+" ", "-jar application.jar", "-cp '"+classes+"' BootFeatures")
+		for _, script := range []string{command("java"), scriptsOf(t, "docs/installation.md", "Connect a Spring Boot application", 1)[0]} {
+			s.operate(ctx, java.Replace(script), "reply: price of tea", "\ntopic: 42", "virtual topic: 42", "advisory: Advisory")
+		}
+	}
+
+	s.operate(ctx, renewal[0]+distribute)
+	s.onEachNode(ctx, renewal[1])
+	for _, n := range s.nodes {
 		eventually(ctx, t, func() error {
-			_, err := m.run(ctx, check)
+			_, err := n.run(ctx, "grep 'Reloaded the certificates' data/activemq.log")
 			return err
 		})
 	}
-	if out, err := machines[0].run(ctx, loopback.Replace(send)); err != nil || !strings.Contains(out, "1 acknowledged") {
-		t.Errorf("the message was not received: %v\n%s", err, out)
-	}
+	s.operate(ctx, check+send, "1 acknowledged")
 }

@@ -36,6 +36,7 @@ type Search struct {
 // A Home describes an installation.
 type Home struct {
 	Config   string   // path of activemq.xml, which may be unreadable; empty if there is no installation
+	Conf     string   // the directory for activemq.xml, even if there is no installation
 	Settings string   // path of the settings file; empty if there is none
 	Environ  []string // the given environment plus the derived variables
 	Options  []string // JVM options, one per element
@@ -70,7 +71,7 @@ func find(s Search, anyHome bool) (*Home, error) {
 		return nil, err
 	}
 	v := variables(environ)
-	h := &Home{Settings: settings, Environ: environ, Options: options, User: v["ACTIVEMQ_USER"]}
+	h := &Home{Conf: v["ACTIVEMQ_CONF"], Settings: settings, Environ: environ, Options: options, User: v["ACTIVEMQ_USER"]}
 	if settings != settingsFile(s, home, given["HOME"], false) && hasConfiguration(preset["ACTIVEMQ_CONF"]) {
 		h.Other, _ = find(s, false) // after an error, no node has run that way
 	}
