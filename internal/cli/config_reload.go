@@ -21,6 +21,9 @@ func configDiffCommand() *cobra.Command {
 		Long: `Compares the running configuration of a node with its configuration files. The node
 reads the files with the flags and variables that it was started with. Secrets are not shown.
 
+After the edited settings, it shows the settings and routes that change for each destination.
+A policyEntry inherits nothing, so a new entry can also change settings that it does not name.
+
 The exit status is 1 if a reload would be refused, because a file is invalid, a change needs a
 restart, or a lower limit or changed route would drop pending messages.`,
 		Args: cobra.NoArgs,
@@ -138,18 +141,28 @@ func presentConfigDiffs(c *cobra.Command, diffs []console.ConfigDiff, applied bo
 	return present(c, diffs, func(out io.Writer) error { return printConfigDiffs(out, diffs, applied) })
 }
 
+func changeLine(paint painter, c console.ConfigChange) string {
+	line, note := printable(c.String()), effectNotes[config.Effect(c.Effect)]
+	if note == "" {
+		return line
+	}
+	if c.Reason != "" {
+		note += ": " + printable(c.Reason)
+	}
+	return line + " " + paint.colour(yellow, "["+note+"]")
+}
+
 func printConfigDiffs(out io.Writer, diffs []console.ConfigDiff, applied bool) error {
 	paint := paintFor(out)
 	for _, d := range diffs {
 		for _, c := range d.Changes {
-			line := printable(c.String())
-			if note := effectNotes[config.Effect(c.Effect)]; note != "" {
-				if c.Reason != "" {
-					note += ": " + printable(c.Reason)
-				}
-				line += " " + paint.colour(yellow, "["+note+"]")
+			fmt.Fprintln(out, changeLine(paint, c))
+		}
+		for _, g := range d.Destinations {
+			fmt.Fprintf(out, "for %s:\n", someNames(g.Names))
+			for _, c := range g.Changes {
+				fmt.Fprintln(out, "  "+changeLine(paint, c))
 			}
-			fmt.Fprintln(out, line)
 		}
 		for _, w := range d.Warnings {
 			fmt.Fprintln(out, paint.colour(yellow, printable(w)))

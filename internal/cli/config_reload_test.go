@@ -49,7 +49,7 @@ func TestConfigDiffAndReload(t *testing.T) {
 	expect("diff", 0, "no changes")
 
 	write(`logLevel="info" advisorySupport="false"`, `queuePrefetch="1"`)
-	expect("diff", 1, "changed messaging.advisorySupport: true -> false [needs a restart]", "queuePrefetch: 1000 -> 1 [applies to new consumers]")
+	expect("diff", 1, "changed messaging.advisorySupport: true -> false [needs a restart]", "for queue://>:\n  changed queuePrefetch: 1000 -> 1 [applies to new consumers]")
 	expect("reload", 1, "remains in effect", "advisorySupport")
 	write(`logLevel="info"`, `queuePrefetch="many"`)
 	expect("reload", 1, "remains in effect", "broker.xml:1")
@@ -95,7 +95,7 @@ func TestConfigDiffAndReload(t *testing.T) {
 		t.Errorf("restart with another file: status %d: %s", code, text)
 	}
 	write(`logLevel="info"`, `maxQueueMessages="1" overflow="dropOldest"`)
-	expect("diff", 1, "queue://q: 2 of 3 pending messages", "needs --force")
+	expect("diff", 1, "for queue://>, queue://q:", "queue://q: 2 of 3 pending messages", "needs --force")
 	expect("reload", 1, "remains in effect", "--force")
 	must(t, "config", "reload", "--force", "--data", data)
 }

@@ -42,7 +42,7 @@ var nodeKeys = []Key{
 	{Name: "broker.memory", Flag: "memory", Env: "QUORATE_MEMORY",
 		Type: "size", Without: "`GOMEMLIMIT`; otherwise `-Xmx` in `ACTIVEMQ_OPTS`, or [a half to two thirds](../production.md#memory) of the memory limit of the container or service, whichever is less; otherwise 320 mb",
 		set: size(func(t *target) *int64 { return &t.cfg.MemoryLimit }, 64*mib, tib),
-		Doc: "Soft memory limit of the process. The limit is passed to the Go runtime, and `percentOfJvmHeap` is a percentage of it. Below 320 mb, the defaults of most other memory sizes shrink in proportion; `quorate config check` prints them. `GOMEMLIMIT` accepts only units such as `512MiB`."},
+		Doc: "Soft memory limit of the process. The limit is passed to the Go runtime, and `percentOfJvmHeap` is a percentage of it. Below 320 mb, the defaults of most other memory sizes shrink in proportion; `quorate config check --all` prints them. `GOMEMLIMIT` accepts only units such as `512MiB`."},
 	{Name: "broker.socket", Flag: "socket", Env: "QUORATE_SOCKET",
 		Type: "path", Without: "`quorate.sock` in the data directory", set: path(func(t *target) *string { return &t.cfg.AdminSocket }),
 		Doc: "Unix socket for `quorate status`, `stop` and `cluster`. Only the user that runs the node can open it."},

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // knownDestinations returns the existing queues and topics, without temporary and advisory ones. A slave knows only
@@ -33,7 +34,7 @@ func (n *Node) knownDestinations() (all []message.Destination) {
 	return all
 }
 
-// configuredDestinations returns the names and patterns that the rules of c mention.
+// configuredDestinations returns the names and patterns that c creates or has a policy for.
 func configuredDestinations(c *master.Config) []message.Destination {
 	all := slices.Clone(c.Destinations)
 	add := func(kind message.Kind, pattern string) {
@@ -52,10 +53,15 @@ func configuredDestinations(c *master.Config) []message.Destination {
 	for _, r := range c.Policies.Redelivery {
 		add(r.Kind, r.Pattern)
 	}
-	for _, t := range c.Virtual.Topics {
-		add(message.Topic, t.Name)
+	return all
+}
+
+// virtualDestinations returns the names and patterns that v forwards or copies.
+func virtualDestinations(v *policy.Virtual) (all []message.Destination) {
+	for _, t := range v.Topics {
+		all = append(all, message.Destination{Kind: message.Topic, Name: t.Name})
 	}
-	for _, x := range c.Virtual.Composites {
+	for _, x := range v.Composites {
 		all = append(all, x.Destination)
 	}
 	return all
@@ -64,7 +70,8 @@ func configuredDestinations(c *master.Config) []message.Destination {
 // destinationChanges compares what old and next apply to the existing destinations, and to those that either one
 // mentions. An entry inherits nothing, so a new entry also changes settings that it does not name.
 func destinationChanges(old, next *master.Config, existing []message.Destination) (groups []console.DestinationChanges) {
-	all := slices.Concat(existing, configuredDestinations(old), configuredDestinations(next))
+	virtual := slices.Concat(virtualDestinations(&old.Virtual), virtualDestinations(&next.Virtual))
+	all := slices.Concat(existing, virtual, configuredDestinations(old), configuredDestinations(next))
 	slices.SortFunc(all, func(a, b message.Destination) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	})
@@ -78,7 +85,10 @@ func destinationChanges(old, next *master.Config, existing []message.Destination
 			changes = settingChanges(new(before.Explain(d)), new(after.Explain(d)))
 			explained[pair] = changes
 		}
-		if changes = slices.Concat(changes, routeChanges(&old.Virtual, &next.Virtual, d)); len(changes) == 0 {
+		if !wildcard.IsPattern(d.Name) || slices.Contains(virtual, d) { // another pattern would get the routes of each name in it
+			changes = slices.Concat(changes, routeChanges(&old.Virtual, &next.Virtual, d))
+		}
+		if len(changes) == 0 {
 			continue
 		}
 		key := fmt.Sprint(changes)

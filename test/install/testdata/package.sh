@@ -115,3 +115,15 @@ await serves
 quorate consumer --broker-url "$url" --destination /queue/kept --count 301 --quiet
 dpkg -P quorate
 [ -d /var/lib/quorate ]
+
+# The files of init replace the package's configuration, and only the service can read them.
+dpkg -i quorate_*.deb
+quorate init --nodes localhost --dir /root/cluster
+fails 'has already run' quorate install /root/cluster/quorate-node
+mv /var/lib/quorate/store /var/lib/quorate/store.old
+quorate install /root/cluster/quorate-node
+await serves
+[ -z "$(find /etc/quorate -maxdepth 1 -type f -perm /027)" ]
+# shellcheck source=/dev/null
+. /root/cluster/admin.env
+quorate message send kept text
