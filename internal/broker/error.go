@@ -59,11 +59,12 @@ const (
 	KindTxRolledBack                   // the transaction was rolled back
 	KindNotMaster                      // the request was refused before it was logged, because this node is not the master
 	KindUnknown                        // the request may or may not be in the log; the connection closes without a response
+	KindDisconnected                   // an operator has closed the connection
 )
 
 var kindNames = [...]string{
 	"internal error", "invalid destination", "invalid selector", "invalid client id", "invalid argument",
-	"not allowed", "resource limit", "in use", "not found", "transaction rolled back", "not master", "unknown outcome",
+	"not allowed", "resource limit", "in use", "not found", "transaction rolled back", "not master", "unknown outcome", "disconnected",
 }
 
 // String returns a short description of the kind.

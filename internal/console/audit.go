@@ -16,6 +16,7 @@ type Change struct {
 	User, Source string
 	Do           string // purge, transfer, stop, …
 	On           string // the target: a queue, scheduled message, transaction or node
+	Result       string // what the operation did, if On does not say it
 	Err          error  // why the operation failed; nil on success
 }
 
@@ -23,10 +24,10 @@ type Change struct {
 type Witness interface{ Changed(Change) }
 
 // audit reports the outcome of a request to the node, if the node is a Witness.
-func (s *Server) audit(r *http.Request, do, on string, err error) {
+func (s *Server) audit(r *http.Request, c Change) {
 	if w, ok := s.node.(Witness); ok {
-		userName, source := Caller(r.Context())
-		w.Changed(Change{userName, source, do, on, err})
+		c.User, c.Source = Caller(r.Context())
+		w.Changed(c)
 	}
 }
 

@@ -128,7 +128,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("POST /transfer", s.transfer)
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, r *http.Request) {
 		s.log.Info("Shutdown requested on the local socket")
-		s.audit(r, "stop", "", nil)
+		s.audit(r, Change{Do: "stop"})
 		s.node.Stop()
 		writeJSON(w, http.StatusAccepted, struct{}{})
 	})
@@ -158,8 +158,8 @@ func (s *Server) transfer(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.log.Info("Leadership transfer requested on the local socket", "to", req.To)
-	err = s.node.Transfer(r.Context(), req.To)
-	s.audit(r, "transfer", req.To, err)
+	result, err := Transfer(r.Context(), s.node, req.To)
+	s.audit(r, Change{Do: "transfer", On: req.To, Result: result, Err: err})
 	if err != nil {
 		writeJSON(w, http.StatusConflict, errorResponse{err.Error()})
 		return

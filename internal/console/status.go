@@ -71,8 +71,9 @@ type Status struct {
 	Connectors []Connector `json:"connectors"`
 	Bridges    []Bridge    `json:"bridges,omitempty"` // bridges to other brokers; only on the master
 	Store      Store       `json:"store"`
-	Failovers  []Failover  `json:"failovers,omitempty"` // failovers that this node has seen, newest first
+	Failovers  []Failover  `json:"failovers,omitempty"` // the cluster's last changes of master, newest first
 	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
+	Alerts     []Alert     `json:"alerts,omitempty"`    // see Assess; only in the API
 	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
 
 	Key          string      `json:"key,omitempty"`          // fingerprint of this node's key
@@ -106,14 +107,6 @@ type Site struct {
 	Problem      string `json:"problem,omitempty"`  // why replication is stalled
 	Unknown      bool   `json:"unknown,omitempty"`  // the primary cluster is unreachable, so more than Behind entries may be missing
 	Undated      bool   `json:"undated,omitempty"`  // BehindMillis is only the time since this node started
-}
-
-// A Failover records a change of master.
-type Failover struct {
-	At     time.Time `json:"at"`
-	Term   uint64    `json:"term"`
-	Master string    `json:"master,omitempty"` // the new master
-	Gap    int64     `json:"gapMillis"`        // time without a master; on the new master, the time until it served clients
 }
 
 // A Member is a member of the cluster, as seen by this node.

@@ -1,10 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -51,11 +53,45 @@ func (h *Handover) Warnings() (all []string) {
 	return all
 }
 
+// Summary describes the report in one line.
+func (h *Handover) Summary() string {
+	loss := "no message was discarded"
+	if h.Discarded > 0 {
+		loss = fmt.Sprintf("%d messages were discarded: %s", h.Discarded, h.Reason)
+	}
+	if h.Messages > 0 {
+		loss = fmt.Sprintf("%d messages were passed on from memory, and %s", h.Messages, loss)
+	}
+	return strings.Join(append([]string{loss}, h.Warnings()...), "; ")
+}
+
+// TransferSince returns the report of a transfer that has happened after the status earlier, or nil.
+func (s *Status) TransferSince(earlier *Status) *Handover {
+	if s.LastTransfer == nil || earlier.LastTransfer != nil && s.LastTransfer.At.Equal(earlier.LastTransfer.At) {
+		return nil
+	}
+	return s.LastTransfer
+}
+
+// Transfer calls n.Transfer, and returns the result for the operator and the audit log.
+func Transfer(ctx context.Context, n Node, to string) (result string, err error) {
+	before := n.Status()
+	if err := n.Transfer(ctx, to); err != nil {
+		return "", err
+	}
+	after := n.Status()
+	result = "the master is now " + cmp.Or(after.Master, to, "another node")
+	if report := after.TransferSince(&before); report != nil {
+		result += "; " + report.Summary()
+	}
+	return result, nil
+}
+
 // serveStopReport answers when the node stops, with the report of the transfer that the stop has
 // caused, or with null. It sends the response header at once, so that the client can request the
 // stop afterwards.
 func (s *Server) serveStopReport(w http.ResponseWriter, r *http.Request) {
-	earlier := s.node.Status().LastTransfer
+	earlier := s.node.Status()
 	w.Header().Set("Content-Type", "application/json")
 	_ = http.NewResponseController(w).Flush() // an error means that the client has disconnected
 	select {
@@ -63,11 +99,7 @@ func (s *Server) serveStopReport(w http.ResponseWriter, r *http.Request) {
 	case <-r.Context().Done():
 		return
 	}
-	report := s.node.Status().LastTransfer
-	if report != nil && earlier != nil && report.At.Equal(earlier.At) {
-		report = nil
-	}
-	_ = json.NewEncoder(w).Encode(report)
+	_ = json.NewEncoder(w).Encode(new(s.node.Status()).TransferSince(&earlier))
 }
 
 // WatchStop subscribes to the report of the node's next stop. The returned function waits until the

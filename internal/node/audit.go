@@ -27,7 +27,7 @@ func (n *Node) Changed(c console.Change) {
 	if c.On == "console" && (c.Do == "login" || c.Do == "login refused") {
 		n.metrics.recordLogin(c.On, c.Do != "login")
 	}
-	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: c.User, Source: c.Source, What: c.Do, On: c.On}
+	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: c.User, Source: c.Source, What: c.Do, On: c.On, Result: c.Result}
 	if c.Err != nil {
 		r.Error = c.Err.Error()
 	}

@@ -21,7 +21,6 @@ type metrics struct {
 	term                            uint64    // last term whose election was counted
 	lostAt                          time.Time // when the master was lost; zero if there is a master or has never been one
 	noMasterTime, failover          time.Duration
-	last                            []console.Failover       // newest first
 	logins                          map[string]*model.Logins // by protocol
 }
 
@@ -31,7 +30,6 @@ func (f *metrics) observe(st *replica.Status, now time.Time) {
 	defer f.Unlock()
 	switch served := st.Leader != 0 || st.Role == replica.Leader; {
 	case served && st.Term != f.term:
-		f.recordFailover(st, now)
 		f.term = st.Term
 		f.elections++
 		fallthrough
@@ -45,28 +43,16 @@ func (f *metrics) observe(st *replica.Status, now time.Time) {
 	}
 }
 
-// maxFailovers is the number of recent failovers that the status shows.
-const maxFailovers = 10
-
-// recordFailover records a change of master. The first master after the node starts is not a
-// failover.
-func (f *metrics) recordFailover(st *replica.Status, now time.Time) {
-	if f.term == 0 {
-		return
-	}
-	c := console.Failover{At: now, Term: st.Term, Master: masterOf(st)}
-	if !f.lostAt.IsZero() {
-		c.Gap = now.Sub(f.lostAt).Milliseconds()
-	}
-	f.last = append([]console.Failover{c}, f.last[:min(len(f.last), maxFailovers-1)]...)
-}
-
 // masterOf returns the member name of the master, or "" if it is unknown.
 func masterOf(st *replica.Status) string {
-	id := st.Leader
 	if st.Role == replica.Leader {
-		id = st.ID
+		return memberName(st, st.ID)
 	}
+	return memberName(st, st.Leader)
+}
+
+// memberName returns the name of the member with an id, or "" if there is none.
+func memberName(st *replica.Status, id replica.ID) string {
 	if st.Table != nil {
 		for _, s := range st.Table.Seats {
 			if replica.ID(s.ID) == id {
@@ -75,13 +61,6 @@ func masterOf(st *replica.Status) string {
 		}
 	}
 	return ""
-}
-
-// failovers returns the most recent failovers that this node has observed.
-func (f *metrics) failovers() []console.Failover {
-	f.Lock()
-	defer f.Unlock()
-	return slices.Clone(f.last)
 }
 
 // recordPromotion records the outcome of a promotion and the time that clients spent without a
@@ -95,9 +74,6 @@ func (f *metrics) recordPromotion(since, now time.Time, err error) {
 	}
 	f.promotions++
 	f.failover = now.Sub(since)
-	if len(f.last) > 0 && f.last[0].Term == f.term {
-		f.last[0].Gap = f.failover.Milliseconds() // extend the gap to the moment when clients were accepted
-	}
 }
 
 func (f *metrics) recordSlowTransfer() {

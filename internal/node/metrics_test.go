@@ -34,9 +34,6 @@ func TestMetrics(t *testing.T) {
 	if got.Elections != 2 || got.Promotions != 1 || got.Failures != 1 || got.Headless != 3*time.Second || got.Failover != 1500*time.Millisecond {
 		t.Errorf("%+v", got)
 	}
-	if last := f.failovers(); len(last) != 1 || last[0].Term != 2 || last[0].Gap != 1500 {
-		t.Errorf("failovers %+v", last)
-	}
 	if len(got.Logins) != 1 || got.Logins[0].Protocol != "stomp" || got.Logins[0].Accepted != 1 || got.Logins[0].Failed != 1 {
 		t.Errorf("%+v", got.Logins)
 	}

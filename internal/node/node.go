@@ -89,11 +89,12 @@ type Node struct {
 	done      chan struct{} // closed when Run has returned
 	failed    chan error    // failures that make the master step down
 
-	transfers    chan transferRequest // served by the role loop
-	management   *management
-	lastTransfer atomic.Pointer[console.Handover]
-	beforeStop   *console.Handover // lastTransfer when stopAsked was closed
-	edgeBacklogs atomic.Pointer[edgeBacklogs]
+	transfers     chan transferRequest // served by the role loop
+	management    *management
+	failoverCache failoverCache
+	lastTransfer  atomic.Pointer[console.Handover]
+	beforeStop    *console.Handover // lastTransfer when stopAsked was closed
+	edgeBacklogs  atomic.Pointer[edgeBacklogs]
 
 	preferenceDelay, slowMasterDelay atomic.Pointer[string] // set by transferAutomatically
 

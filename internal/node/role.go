@@ -114,6 +114,11 @@ func (f *roleLoop) promote(ctx context.Context, st replica.Status, noMasterSince
 	n.logLine(logging.MasterStarted, "tcp://"+n.replica.Address())
 	began := time.Now()
 	r, err := n.startMaster(ctx, st)
+	if err == nil {
+		if downtime, changed := n.recordFailover(&st); changed {
+			noMasterSince = time.Now().Add(-downtime)
+		}
+	}
 	n.metrics.recordPromotion(noMasterSince, time.Now(), err)
 	switch {
 	case err == nil:

@@ -75,7 +75,7 @@ func (n *Node) Status() console.Status {
 	n.addProtections(&s)
 	n.addReports(&s, &st)
 	s.Store = n.storeStatus()
-	s.Failovers = n.metrics.failovers()
+	s.Failovers = n.failovers()
 	if st.Unfit != "" && st.Unfit != s.Reason {
 		s.Notes = append(s.Notes, "this node is not eligible for election: "+st.Unfit)
 	}
@@ -167,6 +167,9 @@ func members(st replica.Status) []console.Member {
 			m.Learning = m.Learning || p.Up && (p.Outdated || st.Role == replica.Leader && p.Behind)
 			if p.Up {
 				m.Role, m.Obstacle = memberRole(p.Role, id, st), p.Obstacle
+				if p.Disk.Room == -1 && !p.Diverged {
+					m.Role = console.Failed
+				}
 			} else {
 				m.SilentFor = p.Heard.Milliseconds()
 			}

@@ -178,7 +178,9 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		request.done <- err
 		return
 	}
+	began := time.Now()
 	report, excess, handedOver := f.master.handOver(ctx, request.deadline, request.lossless)
+	n.depart(began, departure{n.causeOf(request), report.Discarded})
 	if request.byOperator {
 		// The successor must know of the suspension when it first sees this node as its slave.
 		n.suspendPreference()
@@ -214,6 +216,17 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 	}
 }
 
+// causeOf returns the reason for a transfer, for the list of failovers.
+func (n *Node) causeOf(request transferRequest) console.FailoverCause {
+	switch {
+	case request.byOperator:
+		return console.CauseTransfer
+	case n.stopRequested():
+		return console.CauseStop
+	}
+	return console.CauseAutomatic
+}
+
 // resign gives up leadership before the node stops. The node steps down even without a successor.
 // The result reports whether an election of a successor has begun.
 func (f *roleLoop) resign(ctx context.Context) (electing bool) {
@@ -229,6 +242,7 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 		return false
 	}
 	var report console.Handover
+	began := time.Now()
 	if err := n.replica.CanTransfer(0); err != nil {
 		report = f.master.withoutHandover(err)
 	} else {
@@ -236,6 +250,7 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 		report, _, _ = f.master.handOver(ctx, deadline, false)
 		electing = true
 	}
+	n.depart(began, departure{console.CauseStop, report.Discarded})
 	if err := n.replica.Resign(ctx); err != nil {
 		n.log.Warn("Cannot transfer leadership before stopping", "error", err)
 		electing = false

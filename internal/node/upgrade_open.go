@@ -113,6 +113,9 @@ func redactStatus(s *console.Status) {
 	s.PID, s.Store.Directory, s.Integrity.ScrubDamaged = 0, "", nil
 	hidePaths(&s.Reason)
 	hidePaths(&s.Damage.Problem)
+	for i := range s.Alerts {
+		hidePaths(&s.Alerts[i].Cause)
+	}
 	for i := range s.Notes {
 		hidePaths(&s.Notes[i])
 	}

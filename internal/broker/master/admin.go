@@ -245,7 +245,7 @@ func (b *Broker) Disconnect(id string) error {
 	if c == nil {
 		return &broker.Error{Kind: broker.KindNotFound, Op: "disconnect", Detail: id, Err: ErrNoConnection}
 	}
-	c.Fail(broker.Errorf(broker.KindInternal, "disconnect", "an operator has closed the connection"))
+	c.Fail(broker.Errorf(broker.KindDisconnected, "disconnect", "an operator has closed the connection"))
 	return nil
 }
 

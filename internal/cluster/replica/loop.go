@@ -66,7 +66,9 @@ type loop struct {
 		until  time.Duration
 	}
 	transfer      *leaderTransfer
-	replies       []func() // results for callers; delivered after the status is published, because callers read the status next
+	departure     departure
+	incumbent     Predecessor // the last known leader
+	replies       []func()    // results for callers; delivered after the status is published, because callers read the status next
 	checkpoints   checkpoints
 	slaves        slaves
 	notifier      commitNotifier
@@ -259,6 +261,7 @@ func (l *loop) accepts(m *pb.Message) bool {
 	if l.agreement.differs[ID(m.GetFrom())] || l.lastTurn < l.damage.deafUntil {
 		return false
 	}
+	l.noteService(m)
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
 		// Raft rejects a request of an earlier term, and the candidate learns the term from that.
@@ -392,6 +395,7 @@ func (l *loop) dispatch(m *pb.Message) {
 	default:
 		if m.GetType() == pb.MsgTimeoutNow {
 			l.n.lease.suspend()
+			m.Context = l.departure.encode()
 			if l.transfer != nil {
 				l.transfer.sent = true
 			}
@@ -412,6 +416,7 @@ func (l *loop) observe() {
 	}
 	prev := l.leader
 	l.role, l.term, l.leader = l.roleOf(st.RaftState), st.GetTerm(), ID(st.Lead)
+	l.trackLeader()
 	if leading && l.leaderTerm == nil && l.n.failure() == nil {
 		l.becomeLeader()
 	}
@@ -453,6 +458,7 @@ func (l *loop) endLeadership() {
 		return
 	}
 	l.n.lease.end()
+	l.noteOwnService()
 	l.n.props.end(l.leaderTerm)
 	l.n.log.Info("No longer raft leader", "term", l.leaderTerm.term, "id", idText(l.id))
 	l.leaderTerm, l.reportDue = nil, true

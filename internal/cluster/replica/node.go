@@ -75,6 +75,7 @@ type Node struct {
 		preference    Preference
 		unfitUntil    time.Duration
 		failed        error
+		predecessors  []Predecessor
 		incoming      incoming
 		leaderEnds    []reportedEnd
 		bootstrapAcks map[ID]chan struct{}

@@ -26,6 +26,13 @@ var ErrNobody = errors.New("no other node can take over")
 // ErrCatchingUp wraps ErrNobody. The target node is receiving a snapshot.
 var ErrCatchingUp = fmt.Errorf("%w: the target node is still catching up; wait until its lag is 0", ErrNobody)
 
+// A targetError is an ErrNobody that concerns only the chosen node.
+type targetError struct{ seat, reason string }
+
+func (e targetError) Error() string { return e.seat + " cannot take over, because " + e.reason }
+
+func (targetError) Unwrap() error { return ErrNobody }
+
 // A leaderTransfer is a planned change of leader. The leader stops appending, and waits until it
 // has applied its whole log and the target has stored that log. The leader then makes the target
 // start an election at once. New proposals wait during the transfer. They are refused when the term
@@ -120,7 +127,7 @@ func (l *loop) checkTransfer(to ID) error {
 	case to == l.id:
 		return nil
 	case !voter || !l.responsive(to):
-		return fmt.Errorf("%w: node %s is not responding", ErrNobody, idText(to))
+		return targetError{l.memberName(to), "it is not responding"}
 	case l.progress(to).State == tracker.StateSnapshot:
 		return ErrCatchingUp
 	}
@@ -152,7 +159,7 @@ func (l *loop) advanceTransfer() {
 	if !late && !aborted {
 		return
 	}
-	h.err = ErrNobody
+	h.err = targetError{l.memberName(h.to), "it has not responded in time"}
 	if h.sent {
 		l.stepDown() // the target may still receive MsgTimeoutNow, and the others would vote for it
 		return
@@ -200,6 +207,16 @@ func (l *loop) resignNow() {
 // silent for longer may be frozen.
 func (l *loop) responsive(id ID) bool {
 	return l.n.up()[id] && l.n.mesh.Heard(id) < timing.Timeout(maxPause/2)
+}
+
+// memberName returns the name of a member, even if it has never connected to this node.
+func (l *loop) memberName(id ID) string {
+	for _, m := range l.table.Seats {
+		if ID(m.ID) == id {
+			return m.Name
+		}
+	}
+	return cmp.Or(l.n.seatOf(id), idText(id))
 }
 
 func (l *loop) match(id ID) wal.Index { return wal.Index(l.progress(id).Match) }

@@ -41,6 +41,7 @@ const (
 	InvalidAlias           Code = 0x94
 	PacketTooLarge         Code = 0x95
 	QuotaExceeded          Code = 0x97
+	AdministrativeAction   Code = 0x98
 	InvalidPayload         Code = 0x99
 	UseAnotherServer       Code = 0x9c
 )

@@ -32,8 +32,12 @@ func init() { // an init function avoids an initialization cycle
 		{"GET", "/me", "show the current user and role", model.Monitor, nil, nil, Me{}, func(c *call) (any, error) {
 			return Me{c.s.User.Name, c.s.User.Role.String()}, nil
 		}},
-		{"GET", "/cluster", "show the cluster status", model.Monitor, nil, nil, console.Status{}, func(c *call) (any, error) { return c.s.Status(), nil }},
-		{"POST", "/cluster/transfer", "transfer leadership to another node", model.Admin, nil, Target{}, console.Status{}, transfer},
+		{"GET", "/cluster", "show the cluster status", model.Monitor, nil, nil, console.Status{}, func(c *call) (any, error) {
+			st := c.s.Status()
+			st.Alerts = st.Assess()
+			return st, nil
+		}},
+		{"POST", "/cluster/transfer", "transfer leadership to another node", model.Admin, nil, Target{}, Transferred{}, transfer},
 		{"GET", "/overview", "show the broker's totals, usage and warnings", model.Monitor, nil, nil, Overview{}, overview},
 		{"GET", "/explain", "show the settings that apply to a destination and where they are configured", model.Monitor, []parameter{{"destination", "string", "`queue://NAME` or `topic://NAME`."}}, nil, console.Explanation{}, explain},
 
@@ -105,15 +109,19 @@ func init() { // an init function avoids an initialization cycle
 	routes = withPreviews(routes)
 }
 
+// Transferred is the status of the former master after a transfer.
+type Transferred struct {
+	console.Status
+	Result string `json:"result"` // names the new master, and the messages that were passed on or discarded
+}
+
 func transfer(c *call) (any, error) {
 	var t Target
 	if err := c.read(&t); err != nil {
 		return nil, err
 	}
-	if err := c.s.HandOver(c.Context(), t.To); err != nil {
-		return nil, err
-	}
-	return c.s.Status(), nil
+	outcome, err := c.s.HandOver(c.Context(), t.To)
+	return result(Transferred{c.s.Status(), outcome}, err)
 }
 
 func overview(c *call) (any, error) {

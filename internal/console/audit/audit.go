@@ -30,9 +30,10 @@ type Record struct {
 	Source   string    `json:"source"`
 	What     string    `json:"what"` // the action: "login", "login refused" or a console operation
 	Protocol string    `json:"protocol,omitempty"`
-	On       string    `json:"on,omitempty"`    // the object of the action
-	Error    string    `json:"error,omitempty"` // the reason why the action failed
-	Lost     int64     `json:"lost,omitempty"`  // the number of records dropped before this record
+	On       string    `json:"on,omitempty"`     // the object of the action
+	Result   string    `json:"result,omitempty"` // what the action did, such as the messages that a transfer has discarded
+	Error    string    `json:"error,omitempty"`  // the reason why the action failed
+	Lost     int64     `json:"lost,omitempty"`   // the number of records dropped before this record
 }
 
 const (

@@ -13,22 +13,11 @@
 package history
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/console"
-)
-
-const (
-	// maxFailovers is the number of failovers that the history keeps.
-	maxFailovers = 200
-	// repeatedFailovers is the number of recent failovers in each sample. A node that connects
-	// directly after a failover may receive greetings that do not list the failover yet.
-	repeatedFailovers = 5
 )
 
 // A History holds the series of one node. Only one goroutine may call Sample and Skip. The other
@@ -40,8 +29,7 @@ type History struct {
 
 	mu struct {
 		sync.Mutex
-		cluster   table
-		failovers []console.Failover // oldest first
+		cluster table
 	}
 }
 
@@ -87,8 +75,7 @@ func (h *History) Sample(ctx context.Context, from Source, g *Gauges, now time.T
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.cluster.record(now, values)
-	recent := h.mu.failovers[max(0, len(h.mu.failovers)-repeatedFailovers):]
-	return encode(&payload{At: now.Unix(), Values: values, Failovers: recent})
+	return encode(&payload{At: now.Unix(), Values: values})
 }
 
 // Skip replaces Sample on a node that is not the master.
@@ -103,30 +90,6 @@ func percentile99(before, after *replica.HistogramCounts) time.Duration {
 		}
 	}
 	return replica.HistogramBounds[len(replica.HistogramBounds)-1]
-}
-
-// AddFailovers records failovers. Of two reports of one term, it keeps the one with the longer
-// downtime, because only the new master measures the time until clients were accepted.
-func (h *History) AddFailovers(failovers []console.Failover) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	all := h.mu.failovers
-	for _, f := range failovers {
-		i, found := slices.BinarySearchFunc(all, f.Term, func(f console.Failover, term uint64) int { return cmp.Compare(f.Term, term) })
-		if !found {
-			all = slices.Insert(all, i, f)
-		} else if f.Gap > all[i].Gap {
-			all[i] = f
-		}
-	}
-	h.mu.failovers = slices.Delete(all, 0, max(0, len(all)-maxFailovers))
-}
-
-// Failovers returns the failovers since a time, the oldest first.
-func (h *History) Failovers(since time.Time) []console.Failover {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(h.mu.failovers), func(f console.Failover) bool { return f.At.Before(since) })
 }
 
 // Cluster returns the cluster-wide series of the range that ends at now.

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/console"
 )
 
 var epoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -289,34 +288,28 @@ func TestCopiesSurviveFailovers(t *testing.T) {
 	receive(t, second.History, first.Greeting())
 
 	second.now, second.queues[0].Pending = first.now.Add(Interval), 9
-	second.AddFailovers([]console.Failover{{At: second.now, Term: 2, Master: "b:1", Gap: 70}})
 	sample := second.sample()
 	receive(t, second.History, first.Greeting()) // an outdated copy changes nothing
 	receive(t, first.History, sample)
 
 	restarted := New()
-	restarted.AddFailovers([]console.Failover{{At: second.now, Term: 2, Master: "b:1", Gap: 30}})
 	receive(t, second.History, restarted.Greeting())
 	receive(t, restarted, second.Greeting())
 	for _, h := range []*History{first.History, second.History, restarted} {
 		wantTail(t, h.Cluster(Ranges[0], second.now), pending, "1 2 3 NaN 9")
 		wantTail(t, h.Cluster(Ranges[0], second.now), "replicationLag:b:1", "1 1 1 NaN NaN")
 		wantTail(t, h.Cluster(Ranges[2], second.now), pending, "NaN 9")
-		if got := h.Failovers(epoch); len(got) != 1 || got[0].Gap != 70 {
-			t.Errorf("failovers: %+v", got)
-		}
 	}
 }
 
 func TestClusterSeriesAreBounded(t *testing.T) {
 	f := newFake(0)
-	for i := range 2 * maxFailovers {
+	for i := range 400 {
 		f.gauges.DiskFree = map[string]int64{fmt.Sprintf("%0400d", i): 1}
-		f.AddFailovers([]console.Failover{{At: f.now, Term: uint64(i), Master: strings.Repeat("n", maxKeyBytes)}})
 		f.sample()
 	}
-	if n, failovers := len(f.mu.cluster.columns), f.Failovers(time.Time{}); n > maxColumns || len(failovers) != maxFailovers || failovers[0].Term != maxFailovers {
-		t.Errorf("%d columns and %d failovers", n, len(failovers))
+	if n := len(f.mu.cluster.columns); n > maxColumns {
+		t.Errorf("%d columns", n)
 	}
 	receive(t, New(), f.Greeting()) // the largest copy fits into a payload
 }

@@ -7,8 +7,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"github.com/quorate/quorate/internal/console"
 )
 
 const (
@@ -19,21 +17,19 @@ const (
 	maxValue        = 1e30 // keeps the arithmetic on values finite
 )
 
-// A payload is the JSON document that nodes exchange. It has failovers, and either one sample
-// or a whole table.
+// A payload is the JSON document that nodes exchange. It has either one sample or a whole table.
 type payload struct {
 	Format int `json:"format"`
 
 	At     int64   `json:"at,omitempty"` // seconds since 1970
 	Values []value `json:"values,omitempty"`
 
-	Slots     []uint32           `json:"slots,omitempty"`
-	Samples   []byte             `json:"samples,omitempty"`
-	Columns   map[string][]byte  `json:"columns,omitempty"` // little-endian float32, because JSON has no NaN
-	Failovers []console.Failover `json:"failovers,omitempty"`
+	Slots   []uint32          `json:"slots,omitempty"`
+	Samples []byte            `json:"samples,omitempty"`
+	Columns map[string][]byte `json:"columns,omitempty"` // little-endian float32, because JSON has no NaN
 }
 
-// encode returns nil if JSON cannot represent the payload, as with a time after the year 9999.
+// encode returns nil if JSON cannot represent the payload.
 func encode(p *payload) []byte {
 	p.Format = payloadFormat
 	data, err := json.Marshal(p)
@@ -48,7 +44,7 @@ func (h *History) Greeting() []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := &h.mu.cluster
-	p := payload{Slots: t.slots[:], Samples: t.samples[:], Columns: map[string][]byte{}, Failovers: h.mu.failovers}
+	p := payload{Slots: t.slots[:], Samples: t.samples[:], Columns: map[string][]byte{}}
 	for _, c := range t.columns {
 		data := make([]byte, 0, 4*positions)
 		for _, v := range c.points {
@@ -71,10 +67,9 @@ func (h *History) Receive(data []byte) error {
 		return nil
 	case err != nil:
 		return fmt.Errorf("decode the history: %w", err)
-	case len(p.Values) > maxColumns || len(p.Columns) > maxColumns || len(p.Failovers) > maxFailovers:
-		return fmt.Errorf("the history has more than %d series or %d failovers", maxColumns, maxFailovers)
+	case len(p.Values) > maxColumns || len(p.Columns) > maxColumns:
+		return fmt.Errorf("the history has more than %d series", maxColumns)
 	}
-	h.AddFailovers(slices.DeleteFunc(p.Failovers, func(f console.Failover) bool { return len(f.Master) > maxKeyBytes }))
 	if p.Slots != nil {
 		return h.receiveTable(&p)
 	}

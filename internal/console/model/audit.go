@@ -21,12 +21,16 @@ func (s *Session) Attempt(do, on string, request func() error) error {
 	return err
 }
 
-func (s *Session) audit(do, on string, err error) {
-	if errors.Is(err, master.ErrDryRun) {
+func (s *Session) audit(do, on string, err error) { s.record(console.Change{Do: do, On: on, Err: err}) }
+
+// record writes an audit record in the name of the session's user.
+func (s *Session) record(c console.Change) {
+	if errors.Is(c.Err, master.ErrDryRun) {
 		return
 	}
 	s.audited.Add(1)
-	s.Changed(console.Change{User: s.User.Name, Source: s.User.Source, Do: do, On: on, Err: err})
+	c.User, c.Source = s.User.Name, s.User.Source
+	s.Changed(c)
 }
 
 // forceMark ends the object of an audit record if the user has overridden a check.

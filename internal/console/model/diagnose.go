@@ -92,7 +92,7 @@ func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
 		if err := q.checkPreparedTransactions(); err != nil {
 			return nil, err
 		}
-		q.checkFullConsumers()
+		q.checkHungConsumers()
 		q.checkOpenTransactions()
 		q.checkFirstMessages()
 	}
@@ -101,7 +101,7 @@ func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
 	case q.d.Pending == 0:
 		q.addReason("empty", "", nil, "the queue has no pending messages")
 	default:
-		q.addReason("moving", "", nil, "nothing blocks the queue: %d consumers can receive more messages", len(q.consumers))
+		q.reportProgress()
 	}
 	return q.found, nil
 }
@@ -158,34 +158,65 @@ func (q *diagnosis) checkDispatch() {
 	}
 }
 
-// checkFullConsumers reports consumers that have stopped reading or acknowledging.
-func (q *diagnosis) checkFullConsumers() {
-	var full, conns []string
+// stallTime is the time without an acknowledgement after which a consumer no longer counts as working.
+const stallTime = 10 * time.Second
+
+// works reports whether a consumer has acknowledged a message recently.
+func (q *diagnosis) works(c master.ConsumerStats) bool { return q.m.now().Sub(c.LastAck) < stallTime }
+
+// isFull reports whether a consumer can receive no further message before it acknowledges one.
+func (q *diagnosis) isFull(c master.ConsumerStats) bool {
+	return c.Unread || c.Outstanding > 0 && (c.Outstanding >= c.Prefetch || uint64(c.Outstanding) >= q.d.Pending)
+}
+
+// checkHungConsumers reports consumers that hold messages, and have stopped reading or acknowledging.
+func (q *diagnosis) checkHungConsumers() {
+	var evidence, conns []string
+	allFull := !slices.ContainsFunc(q.consumers, func(c master.ConsumerStats) bool { return !q.isFull(c) })
+	nothingMoves := allFull || uint64(q.d.InFlight) >= q.d.Pending
 	for _, c := range q.consumers {
-		before := len(full)
-		switch {
-		case c.Unread:
-			full = append(full, fmt.Sprintf("%s is not reading from its connection and has %d unacknowledged messages", q.m.Client(c.Conn), c.Outstanding))
-		case c.Outstanding > 0 && c.Outstanding >= c.Prefetch, uint64(c.Outstanding) >= q.d.Pending && c.Outstanding > 0:
-			full = append(full, fmt.Sprintf("%s has %d unacknowledged messages (prefetch %d); the oldest was delivered at %s", q.m.Client(c.Conn), c.Outstanding, c.Prefetch, c.Oldest.Format(time.RFC3339)))
-		}
-		if len(full) > before {
-			conns = append(conns, c.Conn)
+		heldLong := c.Outstanding > 0 && q.m.now().Sub(c.Oldest) >= stallTime
+		blocks := heldLong || nothingMoves && q.isFull(c)
+		if blocks && !q.works(c) {
+			evidence, conns = append(evidence, q.describeHung(c)), append(conns, c.Conn)
 		}
 	}
-	reasonCount := len(q.found)
-	defer func() {
-		if len(q.found) > reasonCount {
-			q.setConnections(slices.Compact(conns))
-		}
-	}()
-	switch {
-	case len(full) == 0:
-	case len(full) == len(q.consumers):
-		q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", full, "all consumers hold unacknowledged messages")
-	case uint64(q.d.InFlight) >= q.d.Pending:
-		q.addReason("held", "check these clients, or reduce their prefetch", full, "all messages have been delivered and are not yet acknowledged")
+	if len(conns) == 0 {
+		return
 	}
+	text := "all consumers hold messages without acknowledging them"
+	if len(conns) < len(q.consumers) {
+		text = fmt.Sprintf("%d of %d consumers hold messages without acknowledging them", len(conns), len(q.consumers))
+	}
+	q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", evidence, "%s", text)
+	q.setConnections(slices.Compact(conns))
+}
+
+func (q *diagnosis) describeHung(c master.ConsumerStats) string {
+	last := "it has never acknowledged a message"
+	if !c.LastAck.IsZero() {
+		last = "its last acknowledgement was at " + c.LastAck.Format(time.RFC3339)
+	}
+	if c.Unread {
+		return fmt.Sprintf("%s is not reading from its connection and has %d unacknowledged messages; %s", q.m.Client(c.Conn), c.Outstanding, last)
+	}
+	return fmt.Sprintf("%s has %d unacknowledged messages (prefetch %d); the oldest was delivered at %s, and %s",
+		q.m.Client(c.Conn), c.Outstanding, c.Prefetch, c.Oldest.Format(time.RFC3339), last)
+}
+
+// reportProgress describes a queue that nothing blocks.
+func (q *diagnosis) reportProgress() {
+	var evidence []string
+	for _, c := range q.consumers {
+		if q.works(c) && q.isFull(c) {
+			evidence = append(evidence, q.m.Client(c.Conn)+" is acknowledging messages")
+		}
+	}
+	if len(evidence) < len(q.consumers) {
+		q.addReason("moving", "", nil, "nothing blocks the queue: %d consumers can receive more messages", len(q.consumers)-len(evidence))
+		return
+	}
+	q.addReason("moving", "add consumers if the backlog does not shrink fast enough", evidence, "nothing blocks the queue: its consumers are working through the backlog")
 }
 
 // checkOpenTransactions reports consumers whose open transactions hold all remaining messages.
@@ -193,7 +224,7 @@ func (q *diagnosis) checkOpenTransactions() {
 	var evidence, conns []string
 	staged := 0
 	for _, c := range q.consumers {
-		if c.Staged > 0 {
+		if c.Staged > 0 && !q.works(c) {
 			staged += c.Staged
 			evidence, conns = append(evidence, fmt.Sprintf("%s has acknowledged %d messages in an uncommitted transaction", q.m.Client(c.Conn), c.Staged)), append(conns, c.Conn)
 		}
@@ -214,8 +245,9 @@ func (q *diagnosis) checkFirstMessages() {
 	if !first.Due.IsZero() {
 		q.addReason("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message is scheduled for redelivery at %s, after %d failed deliveries", first.Due.Format(time.RFC3339), first.Count)
 	}
-	if first.Parked {
-		evidence, conns := q.groupOwner(first.Message.GroupID)
+	evidence, conns := q.groupOwner(first.Message.GroupID)
+	ownerWorks := slices.ContainsFunc(q.consumers, func(c master.ConsumerStats) bool { return slices.Contains(conns, c.Conn) && q.works(c) })
+	if first.Parked && !ownerWorks {
 		q.addReason("group", "check the consumer that owns the group, or close its connection to reassign the group", evidence, "the first message belongs to the message group %q, whose consumer cannot receive it yet", first.Message.GroupID)
 		q.setConnections(conns)
 	}

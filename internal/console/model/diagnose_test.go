@@ -126,3 +126,36 @@ func TestWhyNamesAPoisonMessage(t *testing.T) {
 		t.Errorf("the reason does not name the message %s: %+v", id, r)
 	}
 }
+
+// A consumer with a full prefetch gets no blame while it acknowledges messages, even beside one that hangs.
+func TestWhyTellsWorkingFromHung(t *testing.T) {
+	st := station.New(t, master.Config{})
+	q := &stuck.Queue{TB: t, Station: st, Name: "q"}
+	for range 5 {
+		st.Send(t, "q", "work")
+	}
+	worker, acked := q.Connect("worker"), make(chan error, 1)
+	q.Subscribe(worker, broker.Spec{Prefetch: 1})
+	d := <-worker.Got
+	d.Sub.Ack(d, false, nil, func(err error) { acked <- err })
+	if err := <-acked; err != nil {
+		t.Fatal(err)
+	}
+	<-worker.Got
+	now := st.Broker.ConsumersOf(message.Destination{Kind: message.Queue, Name: "q"})[0].LastAck
+	m := model.New(st, func() time.Time { return now })
+	if r := awaitReason(t, m, "moving"); !strings.Contains(r.Text, "working through") || len(r.Connections) > 0 {
+		t.Errorf("the working consumer: %+v", r)
+	}
+
+	hung := q.Connect("hung")
+	q.Subscribe(hung, broker.Spec{Prefetch: 1})
+	<-hung.Got
+	if r := awaitReason(t, m, "held"); len(r.Connections) != 1 || !strings.Contains(r.Evidence[0], "hung of q") {
+		t.Errorf("one of two consumers hangs: %+v", r)
+	}
+	now = now.Add(time.Minute)
+	if r := awaitReason(t, m, "held"); len(r.Connections) != 2 || !strings.Contains(strings.Join(r.Evidence, " "), "its last acknowledgement was at") {
+		t.Errorf("both consumers hang: %+v", r)
+	}
+}

@@ -82,7 +82,6 @@ func timeAsMaster(elapsed time.Duration, now, masterSince time.Time) time.Durati
 // for the other nodes, or nil if this node is not the master. Calls must not overlap.
 func (m *Model) SampleHistory(ctx context.Context, now time.Time, elapsed time.Duration) []byte {
 	status := m.Status()
-	m.history.AddFailovers(status.Failovers)
 	b, err := m.Node.Serving()
 	if err != nil {
 		m.history.Skip()
@@ -136,9 +135,12 @@ func (m *Model) readHistory(rangeName string, read func(history.Range, time.Time
 		return History{}, fmt.Errorf("%w: range=%q must be 10m, 1h or 24h", ErrBad, rangeName)
 	}
 	r, now := history.Ranges[i], m.now()
-	m.history.AddFailovers(m.Status().Failovers)
-	h := History{Start: r.Start(now), Interval: r.Step.Seconds(), Series: []Series{}}
-	h.Failovers = append([]console.Failover{}, m.history.Failovers(h.Start)...)
+	h := History{Start: r.Start(now), Interval: r.Step.Seconds(), Series: []Series{}, Failovers: []console.Failover{}}
+	for _, f := range slices.Backward(m.Status().Failovers) {
+		if !f.At.Before(h.Start) {
+			h.Failovers = append(h.Failovers, f)
+		}
+	}
 	if _, err := m.Serving(); err == nil {
 		h.RecordedQueues, h.TotalQueues = m.history.Coverage()
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/security/webaccess"
@@ -294,7 +295,11 @@ func describeSubscription(client, name string) string {
 
 // Disconnect closes a client connection.
 func (s *Session) Disconnect(id string) error {
-	return s.onMaster(Admin, "disconnect", id, func(b *master.Scope) error { return b.Disconnect(id) })
+	on := id
+	if client := s.Client(id); client != id { // the id means nothing once the connection is closed
+		on += ", " + client
+	}
+	return s.onMaster(Admin, "disconnect", on, func(b *master.Scope) error { return b.Disconnect(id) })
 }
 
 // RemoveJob removes a scheduled message.
@@ -334,9 +339,14 @@ func (s *Session) EndTransaction(ctx context.Context, name string, commit bool) 
 	return s.onMaster(Admin, do, name, func(b *master.Scope) error { return b.EndBranch(ctx, name, commit) })
 }
 
-// HandOver transfers leadership to the named node, or to the best slave if to is empty.
-func (s *Session) HandOver(ctx context.Context, to string) error {
-	return s.changeAs(Admin, "transfer", to+forceMark(master.ReviewOf(ctx).Force), func() error { return s.Transfer(ctx, to) })
+// HandOver transfers leadership to the named node, or to the best slave if to is empty. The result names the new
+// master and the messages that were discarded.
+func (s *Session) HandOver(ctx context.Context, to string) (result string, err error) {
+	if err = s.HasRole(Admin, "transfer"); err == nil {
+		result, err = console.Transfer(ctx, s.Node, to)
+	}
+	s.record(console.Change{Do: "transfer", On: to + forceMark(master.ReviewOf(ctx).Force), Result: result, Err: err})
+	return result, err
 }
 
 // ResetStatistics resets the counters of one destination, or of all destinations if d is the zero

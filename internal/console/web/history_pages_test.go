@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/stuck"
 	"github.com/quorate/quorate/internal/testkit/window"
 )
@@ -38,10 +39,9 @@ func incident(t *testing.T, s *testConsole) (began time.Time) {
 		}
 		s.Model.SampleHistory(t.Context(), start.Add(time.Duration(i)*step), step)
 	}
-	failover := fmt.Sprintf(`{"format":1,"failovers":[{"at":%q,"term":3,"master":"node1:61619","gapMillis":40}]}`, start.Add(2*time.Minute).Format(time.RFC3339))
-	if err := s.Model.HistoryExchange().Receive([]byte(failover)); err != nil {
-		t.Fatal(err)
-	}
+	s.Adjust(func(st *console.Status) {
+		st.Failovers = []console.Failover{{At: start.Add(2 * time.Minute), Term: 3, Master: "node1:61619", Cause: console.CauseCrash, Gap: 40}}
+	})
 	return start.Add(healthy * step)
 }
 

@@ -36,6 +36,11 @@ func (s *Server) registerLogout(public, protected *http.ServeMux) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
 	public.HandleFunc("GET /admin/logout/check", s.fromOwnPage(reportCredentials))
+	for _, name := range refusalFiles {
+		public.HandleFunc("GET /admin/logout/"+name, s.fromOwnPage(func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFileFS(w, r, pageFiles, "files/"+name)
+		}))
+	}
 }
 
 // fromOwnPage refuses cross-site requests, and clients whose address is not allowed.

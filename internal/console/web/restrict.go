@@ -369,7 +369,7 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*m
 	}
 	switch {
 	case err != nil:
-		closeWith(w, err, http.StatusForbidden)
+		refuseUser(w, r, err)
 	case re.unknown:
 		closeWith(w, errors.New("404 page not found"), http.StatusNotFound)
 	default:

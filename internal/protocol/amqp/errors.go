@@ -22,6 +22,7 @@ var conditions = map[broker.Kind]wire.Symbol{
 	broker.KindInUse:              wire.ResourceLocked,
 	broker.KindNotFound:           wire.NotFound,
 	broker.KindTxRolledBack:       wire.TransactionRollback,
+	broker.KindDisconnected:       wire.ConnectionForced,
 }
 
 const (

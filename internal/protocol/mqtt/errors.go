@@ -67,6 +67,7 @@ var codes = struct {
 		broker.KindTxRolledBack:       wire.ImplementationSpecific,
 		broker.KindNotMaster:          wire.ServerUnavailable,
 		broker.KindUnknown:            wire.ServerUnavailable,
+		broker.KindDisconnected:       wire.AdministrativeAction,
 	},
 }
 

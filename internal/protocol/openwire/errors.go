@@ -21,6 +21,7 @@ var exceptionClasses = map[broker.Kind]string{
 	broker.KindInUse:              "javax.jms.JMSException",
 	broker.KindNotFound:           "javax.jms.JMSException",
 	broker.KindTxRolledBack:       "javax.jms.TransactionRolledBackException",
+	broker.KindDisconnected:       "javax.jms.JMSException",
 }
 
 // An exception is an error with an explicit Java class, for cases that exceptionClasses does not

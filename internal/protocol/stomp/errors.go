@@ -73,6 +73,7 @@ var errorMessages = struct {
 		broker.KindInUse:              "In use.",
 		broker.KindNotFound:           "Not found.",
 		broker.KindTxRolledBack:       "Transaction rolled back.",
+		broker.KindDisconnected:       "Closed by an operator.",
 	},
 }
 

@@ -29,6 +29,7 @@ type Station struct {
 
 	mu struct {
 		sync.Mutex
+		adjust  func(*console.Status)
 		slave   bool
 		changes []console.Change
 	}
@@ -47,6 +48,13 @@ func (s *Station) Demote() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.slave = true
+}
+
+// Adjust makes f change every later status.
+func (s *Station) Adjust(f func(*console.Status)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.adjust = f
 }
 
 // Changes returns the management changes that were made or attempted.
@@ -97,6 +105,11 @@ func (s *Station) Status() console.Status {
 	st.Connectors = append(st.Connectors, s.MoreConnectors...)
 	if s.isSlave() {
 		st.Node, st.Role, st.Bridges = "node2:61619", console.Slave, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.adjust != nil {
+		s.mu.adjust(&st)
 	}
 	return st
 }

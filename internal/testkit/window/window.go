@@ -84,11 +84,17 @@ func (w *Window) send[P, R any](command cdp.Command[P, R], params P) {
 	}
 }
 
-// Visit opens a view of the console at address as the user admin. It loads the page again if a change
-// of the machine's network has aborted the request for the page or for one of its files.
+// Visit opens a view of the console at address as the user admin.
 func (w *Window) Visit(address, view string) {
 	w.t.Helper()
-	load := chromedp.Steps(chromedp.Navigate("about:blank"), chromedp.Navigate("http://admin:admin@"+address+"/admin/"+view))
+	w.Load("http://admin:admin@" + address + "/admin/" + view)
+}
+
+// Load opens a URL. It loads the page again if a change
+// of the machine's network has aborted the request for the page or for one of its files.
+func (w *Window) Load(url string) {
+	w.t.Helper()
+	load := chromedp.Steps(chromedp.Navigate("about:blank"), chromedp.Navigate(url))
 	w.Do(chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
 		for end := time.Now().Add(timeout); ; {
 			w.aborted.Store(false)

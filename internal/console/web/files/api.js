@@ -20,6 +20,14 @@ let halted = false;
 /** Makes all later requests wait forever. After a logout, a request would open the browser's login prompt. */
 export const halt = () => (halted = true);
 
+const refusedLogin = Promise.withResolvers();
+
+/** Resolves when the node no longer accepts the login. */
+export const unauthenticated = refusedLogin.promise;
+
+/** Waits forever after halt, so that no late answer brings data back to the page. */
+const unlessHalted = () => (halted ? new Promise(() => {}) : null);
+
 /**
  * Asks the API.
  * @param {string} method
@@ -28,7 +36,7 @@ export const halt = () => (halted = true);
  * @returns {Promise<any>}
  */
 export async function ask(method, path, { query = {}, body, repeatable } = {}) {
-  if (halted) await new Promise(() => {});
+  await unlessHalted();
   const parameters = new URLSearchParams(Object.entries(query).filter(([, v]) => v != null && v !== ""));
   const init = { method, headers: {}, signal: AbortSignal.timeout(method === "GET" ? 15000 : 290000) };
   if (body !== undefined) {
@@ -45,6 +53,8 @@ export async function ask(method, path, { query = {}, body, repeatable } = {}) {
     throw new Error("The connection was lost." + (changes ? " The outcome is unknown, so check the result before you repeat the change." : ""));
   };
   const r = await fetch(`${location.origin}/api/v1/${path.map(segment).join("/")}?${parameters}`, init).catch(lost);
+  if (r.status === 401 && !halted) refusedLogin.resolve(halt());
+  await unlessHalted();
   if (r.status === 502 || r.status === 504) lost(); // from a load balancer
   if (!r.ok && r.headers.get("Content-Type")?.startsWith("text/plain")) throw new Refused((await r.text().catch(lost)).trim() || `${r.status} ${r.statusText}`, r.status);
   const answer = r.status === 204 ? null : await r.text().then((text) => JSON.parse(text, exact)).catch(() => undefined);

@@ -4,6 +4,7 @@ import { el } from "./dom.js";
 import { get } from "./api.js";
 import { count, moment } from "./format.js";
 import { chart, units } from "./chart.js";
+import { describeFailover } from "./failovers.js";
 
 /** @typedef {{name: string, label?: string, points: (number | null)[]}} Series */
 /**
@@ -11,7 +12,7 @@ import { chart, units } from "./chart.js";
  * @property {string} start
  * @property {number} intervalSeconds
  * @property {Series[]} series
- * @property {{at: string, master?: string, gapMillis: number}[]} failovers
+ * @property {import("./failovers.js").Failover[]} failovers
  * @property {boolean} recorded
  * @property {number} recordedQueues
  * @property {number} totalQueues
@@ -104,10 +105,7 @@ export function historySection(title, path, definitions) {
   function show(h) {
     const start = Date.parse(h.start) / 1000;
     const times = h.series[0]?.points.map((_, i) => start + i * h.intervalSeconds) ?? [];
-    const marks = h.failovers.map((f) => ({
-      time: Date.parse(f.at) / 1000,
-      text: `Failover to ${f.master ?? "another node"} at ${moment(f.at).slice(11)}${f.gapMillis ? `, ${count(f.gapMillis)} ms of downtime` : ""}.`,
-    }));
+    const marks = h.failovers.map((f) => ({ time: Date.parse(f.at) / 1000, text: describeFailover(f) }));
     coverage.textContent = describeCoverage(h) || (times.length ? "" : "There are no samples in this range yet.");
     key.hidden = !marks.length || !times.length;
     grid.hidden = !times.length;

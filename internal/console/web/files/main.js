@@ -1,5 +1,5 @@
 import { el, parseAddress, setRole } from "./dom.js";
-import { get, halt, Refused } from "./api.js";
+import { get } from "./api.js";
 import cluster from "./views/cluster.js";
 import destinations from "./views/destinations.js";
 import queue from "./views/queue.js";
@@ -17,7 +17,9 @@ import bridges from "./views/bridges.js";
 import backups from "./views/backups.js";
 import configuration from "./views/configuration.js";
 import audit from "./views/audit.js";
-import { logOut } from "./logout.js";
+import { watchLogin } from "./logout.js";
+import { clusterAlerts } from "./alerts.js";
+import { showFailure } from "./notice.js";
 
 /** Chooses among the views of a list, of one of its items, and of that item's messages. */
 const nested = (list, item) => (path, query) => (path[2] === "consumed" ? consumed : [list, item, message][Math.min(path.length - 1, 2)])(path, query);
@@ -42,6 +44,7 @@ const views = {
 const every = 2000; // milliseconds between two looks
 const main = document.getElementById("main");
 const notice = document.getElementById("notice");
+const pause = () => new Promise((go) => setTimeout(go, every));
 let turn = 0; // of the view that is shown
 
 /** Shows the view that the address names, and keeps it up to date. */
@@ -53,11 +56,15 @@ async function show() {
   document.title = `${parts[1] ?? title} – Quorate`;
   const view = make(parts, query);
   main.replaceChildren(view.root);
+  notice.hidden = true;
+  let refreshed = 0;
+  const succeeded = () => mine === turn && ((refreshed = Date.now()), (notice.hidden = true));
+  const failed = (e) => mine === turn && showFailure(notice, view.root, e, refreshed);
   let again = false, wake = () => {}; // "now" may come while the view looks
   view.root.addEventListener("now", () => ((again = true), wake()));
   while (mine === turn) {
     again = false;
-    if (!document.hidden) await view.refresh().then(() => say(""), trouble);
+    if (!document.hidden) await view.refresh().then(succeeded, failed);
     if (again) continue;
     await new Promise((go) => {
       const timer = setTimeout(go, every);
@@ -66,14 +73,10 @@ async function show() {
   }
 }
 
-/** Tells what is wrong with the last look, in a place of its own: what was seen before stays. */
-function trouble(e) {
-  say(e instanceof Refused ? e.message : "Cannot reach this node. Retrying …");
-}
-
-function say(text) {
-  notice.hidden = !text;
-  notice.textContent = text;
+/** Keeps the alerts up to date, whatever the view is waiting for. */
+async function watchCluster() {
+  const refresh = clusterAlerts(document.getElementById("alerts"), { broker: document.getElementById("broker"), node: document.getElementById("node") });
+  for (;; await pause()) if (!document.hidden) await refresh();
 }
 
 function theme() {
@@ -82,11 +85,8 @@ function theme() {
   localStorage.setItem("theme", (root.dataset.theme = dark ? "light" : "dark"));
 }
 
-/** A user whom jetty.xml denies these two requests may still see other views. Any other failure is temporary. */
-function unknownUser(e) {
-  trouble(e);
-  return e.status < 500 ? [{ user: "", role: "monitor" }, {}] : null;
-}
+/** A user whom jetty.xml denies this request may still see other views. Any other failure is temporary. */
+const unknownUser = (e) => (e.status < 500 ? { user: "", role: "monitor" } : null);
 
 async function start() {
   document.getElementById("nav").append(...Object.entries(views).map(([path, [title]]) => el("a", { href: "#/" + path }, title)));
@@ -101,17 +101,12 @@ async function start() {
   });
   document.querySelector(".skip").addEventListener("click", (e) => (e.preventDefault(), main.focus())); // its address names no view
   addEventListener("hashchange", show);
-  document.getElementById("logout").addEventListener("click", () => {
-    halt();
-    removeEventListener("hashchange", show);
-    logOut(main);
-  });
-  let known;
-  while (!(known = await Promise.all([get(["me"]), get(["cluster"])]).catch(unknownUser))) await new Promise((go) => setTimeout(go, every));
-  const [me, status] = known;
+  watchLogin(main, document.getElementById("logout"), () => removeEventListener("hashchange", show));
+  watchCluster();
+  let me;
+  while (!(me = await get(["me"]).catch(unknownUser))) await pause();
   setRole(me.role);
   document.getElementById("user").textContent = `${me.user} (${me.role})`;
-  document.getElementById("broker").textContent = status.broker ?? "Quorate";
   await show();
 }
 

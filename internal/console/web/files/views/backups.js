@@ -3,26 +3,17 @@
 import { el } from "../dom.js";
 import { clusterStatus, get } from "../api.js";
 import { age, bytes, count, duration, moment } from "../format.js";
+import { standbyTiles } from "../standby.js";
 import { table } from "../table.js";
 import { hint, status, tile, update } from "../parts.js";
 
 /** @typedef {{name: string, position: number, behind: number, lastContact: string}} Reader */
 /** @typedef {{time: string, position: number, bytes: number, location?: string, node?: string, serial?: number}} Receipt */
 /** @typedef {{node: string, now: string, latest?: Receipt, problem?: string, running: number, readers: Reader[]}} Activity */
-/** @typedef {{leader?: string, last: number, behind: number, behindMillis: number, fetching?: boolean, problem?: string, unknown?: boolean}} Site */
+/** @typedef {import("../standby.js").Site} Site */
 
 const sitePrefix = "site "; // begins the reader name of a standby site
 const silence = 10000; // milliseconds without a request after which a standby site counts as disconnected
-
-/** @param {Site} site */
-function standbyTiles(site) {
-  const state = site.fetching ? status("copying a checkpoint", "warn") : site.unknown ? status("not replicating", "bad") : status("replicating", "good");
-  return [
-    tile("This node is a standby", state, site.leader && `of ${site.leader}`),
-    tile("Lag", site.unknown ? "unknown" : duration(site.behindMillis / 1000), `${site.unknown ? "at least " : ""}${count(site.behind)} log entries`),
-    tile("Primary's log position", count(site.last)),
-  ];
-}
 
 /**
  * @param {Receipt | undefined} latest

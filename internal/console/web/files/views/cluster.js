@@ -1,12 +1,14 @@
-import { button, el, svg } from "../dom.js";
-import { clusterStatus, get, post, Refused } from "../api.js";
-import { age, bytes, count, duration, moment } from "../format.js";
-import { ask } from "../dialog.js";
+import { allowed, button, el, svg } from "../dom.js";
+import { clusterStatus, get, Refused } from "../api.js";
+import { age, bytes, count, duration } from "../format.js";
 import { act } from "../act.js";
 import { table } from "../table.js";
 import { twoLines } from "../parts.js";
 import { Rates } from "../spark.js";
 import { clusterCharts, historySection, messageCharts } from "../history.js";
+import { failoverTable } from "../failovers.js";
+import { standbyTiles } from "../standby.js";
+import { askTransfer, candidates } from "../transfer.js";
 
 const rates = new Rates();
 
@@ -26,30 +28,40 @@ export default function cluster() {
     { label: "Clients", value: clients, number: true },
     { label: "Connection", value: (m) => (m.seat === here ? "" : !m.up ? "down" : m.encrypted ? "TLS" : "unencrypted") },
     { label: "Note", value: (m) => [m.damaged && "has damaged data", !m.diverged && m.unfit, m.silentForMillis > 2000 && m.silentForMillis < neverSeen && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
-  ], { key: (m) => m.seat, empty: "This is a standalone node without replication." });
-  const failovers = table([
-    { label: "Time", value: (f) => moment(f.at) },
-    { label: "New master", value: (f) => f.master },
-    { label: "Downtime", number: true, value: (f) => (f.gapMillis ? gap(f.gapMillis) : "none measured") },
-  ], { key: (f) => String(f.term), empty: "The master has not changed since this node started." });
+  ], { key: (m) => m.seat, empty: "This node knows no members yet." });
+  const failovers = failoverTable();
   const charts = historySection("History", ["cluster", "history"], [...messageCharts.slice(0, 2), ...clusterCharts]);
-  const root = el("section", {},
-    el("h1", {}, "Cluster"), words, tiles,
-    el("div", { class: "two" }, picture, el("div", {}, facts, members.root, checks,
-      el("p", {}, button("Transfer leadership …", () => handOver(root), { role: "admin" })))),
-    charts.root, el("h2", {}, "Recent failovers"), failovers.root);
+  const transfer = button("Transfer leadership …", () => act(root, askTransfer), { role: "admin" });
+  const replication = el("div", {}, el("div", { class: "two" }, picture, el("div", {}, facts, checks, el("p", {}, transfer))), el("h2", {}, "Nodes"), members.root);
+  const past = el("div", {}, el("h2", {}, "Recent failovers"), failovers.root, charts.root);
+  const site = el("p", { class: "facts", hidden: true });
+  const root = el("section", { class: "cluster" }, el("h1", {}, "Cluster"), words, tiles, site, replication, past);
 
   async function refresh() {
-    const [s, own] = await Promise.all([clusterStatus(), get(["cluster"])]);
+    const own = await get(["cluster"]);
+    replication.hidden = past.hidden = !!own.site;
+    site.hidden = !own.site;
+    await (own.site ? showStandby(own) : showCluster(own));
+  }
+
+  function showStandby(s) {
+    site.textContent = `${describeNode(s)} ${integrity(s.integrity ?? {}, s.damage?.problem)}`;
+    tiles.replaceChildren(...standbyTiles(s.site));
+    words.replaceChildren(...(s.notes ?? []).map((w) => el("li", {}, w)));
+  }
+
+  async function showCluster(own) {
+    const s = own.role === "slave" ? await clusterStatus() : own;
     if (own.node !== s.node) s.notes = [...(s.notes ?? []), ...worries(own).filter((w) => !s.notes?.includes(w)).map((w) => `${own.node}: ${w}`)];
-    const o = await get(["overview"]).catch((e) => {
-      if (e instanceof Refused && e.status === 503) return null; // no master answers
+    const o = s.role !== "master" ? null : await get(["overview"]).catch((e) => {
+      if (e instanceof Refused && e.status === 503) return null; // the master has just gone
       throw e;
     });
-    facts.textContent = `Node ${s.node} of broker ${s.broker} has the role ${s.role} in term ${s.term}. ${s.guarantee}. Uptime ${age(s.started)}, version ${s.version}.`;
+    facts.textContent = describeNode(s);
     checks.textContent = integrity(s.integrity ?? {}, s.damage?.problem);
     here = s.node;
     members.fill(s.members ?? []);
+    transfer.disabled = !allowed("admin") || !candidates(s).length;
     failovers.fill(s.failovers ?? []);
     picture.replaceChildren(draw(s));
     tiles.replaceChildren(...(o ? overview(o) : []));
@@ -59,7 +71,11 @@ export default function cluster() {
   return { root, refresh };
 }
 
-const gap = (millis) => (millis < 10000 ? `${count(millis)} ms` : duration(millis / 1000));
+function describeNode(s) {
+  const role = s.site ? " is a standby" : ` has the role ${s.role} in term ${s.term}`;
+  return `Node ${s.node} of broker ${s.broker}${role}. Uptime ${age(s.started)}, version ${s.version}.` + (s.site ? "" : ` Durability: ${s.guarantee}.`);
+}
+
 const version = (m) => (m.up ? `version ${m.version ?? "unknown"}` : "");
 const neverSeen = 3.6e10; // a longer silence, in milliseconds, means that the last contact is unknown
 const working = (m) => m.up && !m.diverged;
@@ -84,24 +100,15 @@ function integrity({ scrubbed, scrubDamaged, verification, attempt }, problem) {
   return `Last scrub of this node: ${scrub}. Last verification of the replicas: ${result(verification)}.` + (attempt ? ` Last attempt: ${result(attempt)}.` : "");
 }
 
-async function handOver(root) {
-  const s = await clusterStatus();
-  const others = (s.members ?? []).filter((m) => working(m) && m.seat !== s.master).map((m) => m.seat);
-  if (!others.length) return ask("No other node is available to become master");
-  const said = await ask("Transfer leadership", {
-    text: "Clients are disconnected briefly and reconnect to the new master. The transfer is refused if it would discard a backlog.",
-    fields: [{ name: "to", label: "New master", options: ["the most up-to-date slave", ...others] }], action: "Transfer",
-  });
-  if (said) await act(root, async () => void (await post(["cluster", "transfer"], { to: others.includes(said.to) ? said.to : "" })));
-}
-
+/** Returns the warnings that no alert shows. */
 function worries(s, o) {
+  const inAlert = (w) => s.alerts?.some((a) => a.severe) && (w === s.reason || w.startsWith("no quorum"));
   return [
     ...(s.ready ? [] : [s.reason]), ...(s.notes ?? []),
     ...(s.members ?? []).filter((m) => m.obstacle && m.seat !== s.node).map((m) => `${m.seat} cannot catch up: ${m.obstacle}`),
     ...(o?.warnings ?? []).map((w) => w.message),
     ...(o?.blocked ?? []).map((b) => `${b.client || b.connection} has been blocked for ${age(b.since)} while sending to ${b.destination}: ${b.reason}`),
-  ].filter((w, i, all) => w && all.indexOf(w) === i);
+  ].filter((w, i, all) => w && all.indexOf(w) === i && !inAlert(w));
 }
 
 function overview(o) {
