@@ -154,6 +154,20 @@ func (n *Node) spaceForClients() master.FreeSpace {
 	return r
 }
 
+// UsableLimits implements model.Limiter.
+func (n *Node) UsableLimits() (store, temp int64) {
+	store, temp = n.cfg.Usage.Store, n.cfg.Usage.Temp
+	if b, err := n.masterBroker(); err == nil {
+		u := b.Usage()
+		return u.StoreLimit, u.TempLimit
+	}
+	if n.space.total.Load() > 0 { // not on a standby site
+		free, used := n.spaceForClients(), n.space.used.Load()
+		store, temp = used+min(store-used, max(free.Store, 0)), min(temp, max(free.Temp, 0))
+	}
+	return store, temp
+}
+
 // ampleSpace returns the available bytes above which a disk of size total is not about to be filled
 // by the same messages as a full disk of another node. used is the size of those messages. Replicas
 // of one store differ by a fraction of its size, whatever the size of their disks.

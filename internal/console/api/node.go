@@ -6,7 +6,6 @@ import (
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/console/audit"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -27,6 +26,8 @@ type ConfigSetting struct {
 	Default string `json:"default"`
 	From    string `json:"from,omitempty"`
 	Note    string `json:"note,omitempty"`
+
+	Lowered int64 `json:"loweredToBytes,omitempty"` // the limit in effect, if the disks have less space
 }
 
 // A ConfigFinding is one line of the output of `config check`.
@@ -52,25 +53,11 @@ type Backups struct {
 	backup.Activity
 }
 
-// AuditRecords is one page of the audit log.
-type AuditRecords struct {
-	Items   []audit.Record `json:"items"`             // newest first
-	Next    string         `json:"next,omitempty"`    // position of the older records; may be set although Items is empty
-	Skipped int            `json:"skipped,omitempty"` // lines that are not valid records
-}
-
 // nodeRoutes describe the node that receives the request.
 var nodeRoutes = []route{
 	{"GET", "/bridges", "list the network bridges with their backlogs", model.Monitor, nil, nil, model.BridgeReport{}, func(c *call) (any, error) { return result(c.s.Bridges()) }},
 	{"GET", "/configuration", "show the running configuration and the result of its check, without secrets", model.Admin, nil, nil, Configuration{}, configuration},
 	{"GET", "/inspection", "show the facts about this node that `quorate doctor` judges", model.Admin, nil, nil, console.Inspection{}, func(c *call) (any, error) { return result(c.s.Inspect()) }},
-	{"GET", "/audit", "read this node's audit log, newest record first", model.Admin, []parameter{
-		{"search", "string", "Returns only records with a field that contains this text, ignoring case. Text with `*` is a pattern for the whole field."},
-		{"user", "string", "Returns only the records of this user."},
-		{"kind", "string", "`changes`, `logins` or `failures`. Omit the parameter for all records."},
-		{"before", "string", "Continues before this position. Pass the field `next` of the previous response. A long search may return `next` without any record."},
-		{"limit", "integer", "Maximum number of records. The default is 100 and the maximum is 1000."},
-	}, nil, AuditRecords{}, auditLog},
 	{"GET", "/backups", "show the cluster's latest backup, and the backups and standby sites that read this node's log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) {
 		a, err := c.s.Backups()
 		return result(Backups{c.s.Status().Node, c.s.Now(), a}, err)
@@ -97,9 +84,19 @@ func configuration(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := Configuration{File: cfg.File, Summary: append(cfg.Summary(), cfg.Store.Guarantee()), Findings: []ConfigFinding{}, Files: []ConfigFile{}}
+	inEffect, lowered := *cfg, map[string]int64{}
+	if l, ok := c.s.Node.(model.Limiter); ok {
+		store, temp := l.UsableLimits()
+		if store < cfg.Usage.Store {
+			inEffect.Usage.Store, lowered["usage.store"] = store, store
+		}
+		if temp < cfg.Usage.Temp {
+			inEffect.Usage.Temp, lowered["usage.temp"] = temp, temp
+		}
+	}
+	out := Configuration{File: cfg.File, Summary: append(inEffect.Summary(), cfg.Store.Guarantee()), Findings: []ConfigFinding{}, Files: []ConfigFile{}}
 	for _, s := range report.Effective() {
-		out.Settings = append(out.Settings, ConfigSetting(s))
+		out.Settings = append(out.Settings, ConfigSetting{s.Name, s.Value, s.Default, s.From, s.Note, lowered[s.Name]})
 	}
 	for _, f := range report.Findings {
 		out.Findings = append(out.Findings, FindingOf(report, f))
@@ -117,13 +114,4 @@ func FindingOf(report *config.Report, f config.Finding) ConfigFinding {
 		out.At = report.At(f.Line)
 	}
 	return out
-}
-
-func auditLog(c *call) (any, error) {
-	limit, err := c.number("limit", model.LongestPage)
-	if err != nil {
-		return nil, err
-	}
-	page, err := c.s.AuditLog(model.AuditSearch{Before: c.FormValue("before"), Limit: limit, Text: c.FormValue("search"), User: c.FormValue("user"), Kind: c.FormValue("kind")})
-	return result(AuditRecords{append([]audit.Record{}, page.Records...), page.Next, page.Skipped}, err)
 }

@@ -46,7 +46,7 @@ func document() any {
 }
 
 // conventions describes what the routes have in common.
-const conventions = `Manages a node and its cluster. Every node answers every request. A slave forwards it to the master, and waits up to 8 seconds for an election. Each node answers for itself below /me, /cluster (except a transfer), /explain, /configuration, /audit, /backups, /copies, /log, /site and /trace/history. There, the parameter "on" selects another member by its name, or the master by "master".
+const conventions = `Manages a node and its cluster. Every node answers every request. A slave forwards it to the master, and waits up to 8 seconds for an election. Each node answers for itself below /me, /cluster (except a transfer), /explain, /configuration, /backups, /copies, /log, /site and /trace/history. There, the parameter "on" selects another member by its name, or the master by "master".
 
 No node repeats a request. If your client or proxy might, add the header "Quorate-Request: TERM-TEXT" to a change, with the master's "term" and a unique text. The master refuses another term, and the last 1,024 values.
 

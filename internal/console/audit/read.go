@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/base/platform"
 )
@@ -36,9 +37,17 @@ type Query struct {
 
 // A Page is the result of Read.
 type Page struct {
-	Records []Record // newest first; long fields are cut
-	Next    string   // Query.Before for the older records; empty at the start of the log
-	Skipped int      // lines that are not valid records
+	Records []Entry   // newest first; long fields are cut
+	Reached time.Time // of the last record that was read, even if it did not match
+	Next    string    // Query.Before for the older records; empty at the start of the log
+	Skipped int       // lines that are not valid records
+}
+
+// An Entry is a record with its place in the log.
+type Entry struct {
+	Record
+	Node     string `json:"node,omitempty"`     // the member that has written the record; Read leaves it empty
+	Position string `json:"position,omitempty"` // the Query.Before of a page that begins with this record
 }
 
 // Read returns records from the audit log at path and from its rotated files, newest first. It
@@ -62,7 +71,7 @@ func Read(path string, q Query) (page Page, err error) {
 	for _, f := range rest {
 		for f.end > 0 {
 			if r.full() {
-				r.page.Next = f.id + "-" + strconv.FormatInt(f.end, 10)
+				r.page.Next = f.position()
 				return r.page, nil
 			}
 			if err := r.readBlock(f); err != nil {
@@ -79,6 +88,8 @@ type logFile struct {
 	id  string // digest of the first line, which does not change when the file is renamed
 	end int64  // the bytes before this offset have not been read
 }
+
+func (f *logFile) position() string { return f.id + "-" + strconv.FormatInt(f.end, 10) }
 
 // openAll opens the files of the log, newest first. A concurrent rotation moves the files in the
 // same direction, so openAll may find a file twice but misses none. The caller must close the
@@ -166,7 +177,7 @@ func (r *reader) readBlock(f *logFile) error {
 	for err == nil && len(block) > 0 && !r.full() {
 		start := bytes.LastIndexByte(block[:len(block)-1], '\n') + 1
 		line := block[start:]
-		r.add(line)
+		r.add(line, f)
 		r.scanned += len(line)
 		f.end -= int64(len(line))
 		block = block[:start]
@@ -194,19 +205,20 @@ func (f *logFile) lastLines() ([]byte, error) {
 	}
 }
 
-func (r *reader) add(line []byte) {
+func (r *reader) add(line []byte, f *logFile) {
 	var record Record
 	if json.Unmarshal(line, &record) != nil || record.What == "" {
 		r.page.Skipped++
 		return
 	}
+	r.page.Reached = record.Time
 	if r.Match != nil && !r.Match(&record) {
 		return
 	}
-	for _, field := range []*string{&record.User, &record.Source, &record.What, &record.Protocol, &record.On, &record.Error} {
+	for _, field := range []*string{&record.User, &record.Source, &record.What, &record.Protocol, &record.On, &record.Result, &record.Error} {
 		if len(*field) > maxFieldText {
 			*field = strings.ToValidUTF8((*field)[:maxFieldText], "") + "…"
 		}
 	}
-	r.page.Records = append(r.page.Records, record)
+	r.page.Records = append(r.page.Records, Entry{Record: record, Position: f.position()})
 }

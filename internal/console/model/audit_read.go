@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -28,16 +29,24 @@ var auditKinds = map[string]func(*audit.Record) bool{
 	"failures": func(r *audit.Record) bool { return r.Error != "" || r.What == "login refused" },
 }
 
+// CheckAuditSearch returns an error if the search is invalid, or if the user may not read the audit log.
+func (s *Session) CheckAuditSearch(q AuditSearch) error {
+	if _, _, err := s.Configuration(); err != nil {
+		return err
+	}
+	if auditKinds[q.Kind] == nil {
+		return fmt.Errorf("%w: kind=%.100q must be changes, logins or failures", ErrBad, q.Kind)
+	}
+	return nil
+}
+
 // AuditLog returns records of this node's audit log, newest first. The user needs the role admin.
 func (s *Session) AuditLog(q AuditSearch) (audit.Page, error) {
 	cfg, _, err := s.Configuration()
-	if err != nil {
+	if err = cmp.Or(err, s.CheckAuditSearch(q)); err != nil {
 		return audit.Page{}, err
 	}
 	hasKind := auditKinds[q.Kind]
-	if hasKind == nil {
-		return audit.Page{}, fmt.Errorf("%w: kind=%.100q must be changes, logins or failures", ErrBad, q.Kind)
-	}
 	if q.Limit == 0 {
 		q.Limit = StandardPage
 	}
@@ -52,7 +61,7 @@ func (s *Session) AuditLog(q AuditSearch) (audit.Page, error) {
 }
 
 func hasText(r *audit.Record, text string) bool {
-	for _, field := range [...]string{r.User, r.Source, r.What, r.Protocol, r.On, r.Error} {
+	for _, field := range [...]string{r.User, r.Source, r.What, r.Protocol, r.On, r.Result, r.Error} {
 		if Matches(text, strings.ToLower(field)) {
 			return true
 		}

@@ -12,6 +12,12 @@ type Configured interface {
 	RunningConfig() (*config.Config, *config.Report)
 }
 
+// A Limiter is a Node that lowers the configured limits to what its disks can hold.
+type Limiter interface {
+	// UsableLimits returns the limits of the store and of the temporary store that are in effect, in bytes.
+	UsableLimits() (store, temp int64)
+}
+
 // Configuration returns the node's running configuration. It names users, permissions and files,
 // so the user needs the role admin. The Config contains secrets, but the Report does not.
 func (s *Session) Configuration() (*config.Config, *config.Report, error) {

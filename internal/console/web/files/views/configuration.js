@@ -2,19 +2,25 @@
 
 import { allowed, el, to } from "../dom.js";
 import { get } from "../api.js";
-import { count } from "../format.js";
+import { bytes, count } from "../format.js";
 import { nodeChoice } from "../nodes.js";
 import { table } from "../table.js";
 import { adminsOnly, choice, hint, searchField, status, tile, twoLines, update } from "../parts.js";
 
 /** @typedef {{at?: string, setting: string, verdict: string, warning?: boolean, reason?: string}} Finding */
-/** @typedef {{name: string, value?: string, default: string, from?: string, note?: string}} Setting */
+/** @typedef {{name: string, value?: string, default: string, from?: string, note?: string, loweredToBytes?: number}} Setting */
 /** @typedef {{file?: string, summary: string[], settings: Setting[], findings: Finding[], files: {name: string, read: boolean, reason?: string}[]}} Configuration */
 
 const maxRows = 500; // a configuration with many policies has thousands of findings
 
 /** @param {Finding} f */
 const needsAttention = (f) => !!f.warning || f.verdict === "ignored";
+
+/** @param {Setting} s */
+function valueInEffect(s) {
+  if (s.loweredToBytes) return twoLines(status(bytes(s.loweredToBytes), "warn"), `lowered from ${s.value ?? s.default}, because the disk has less space`);
+  return twoLines(s.from ? el("strong", {}, s.value) : s.default, s.note);
+}
 
 /**
  * @param {string[]} path
@@ -34,7 +40,7 @@ export default function configuration(path, query) {
   ], { key: (f) => String(f.index), empty: "No findings to show." });
   const settings = table([
     { label: "Key", value: (s) => s.name, cell: (s) => el("code", {}, s.name) },
-    { label: "Value", value: (s) => JSON.stringify(s), cell: (s) => twoLines(s.from ? el("strong", {}, s.value) : s.default, s.note) },
+    { label: "Value", value: (s) => JSON.stringify(s), cell: valueInEffect },
     { label: "Set by", value: (s) => s.from ?? "default" },
     { label: "Default", value: (s) => s.default },
   ], { key: (s) => s.name, empty: "No settings to show." });
@@ -77,7 +83,7 @@ export default function configuration(path, query) {
       .sort((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
     findings.fill(shown.slice(0, maxRows));
     cut.textContent = shown.length > maxRows ? `The table shows ${count(maxRows)} of ${count(shown.length)} findings. Use the filter to see the others.` : "";
-    settings.fill(c.settings.filter((s) => (all || s.from) && matches(s)));
+    settings.fill(c.settings.filter((s) => (all || s.from || s.loweredToBytes) && matches(s)));
     files.fill(c.files.filter(matches));
     fileSection.hidden = !c.files.length;
   }
