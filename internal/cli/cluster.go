@@ -19,8 +19,8 @@ import (
 )
 
 func clusterCommand() *cobra.Command {
-	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, or recover from lost nodes"}
-	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), clusterLiftCommand(), podCommand())
+	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, restart the nodes, or recover from lost nodes"}
+	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRestartCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), clusterLiftCommand(), podCommand())
 	return c
 }
 

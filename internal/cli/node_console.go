@@ -51,6 +51,9 @@ SIGHUP reopens the log file. If the node has no log file or runs in a terminal, 
 			cfg, _, err := s.load(args)
 			return cfg, err
 		}
+		if _, err := daemon.Program(); err == nil { // before an upgrade can move the binary
+			world.CheckRestart = (&launch{flags: s, args: args, name: os.Args[0]}).checkRestart
+		}
 		err = runNode(c.Context(), world, cfg, report, s)
 		if errors.Is(err, node.ErrAgain) {
 			err = daemon.Reexec()
@@ -125,12 +128,14 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return err
 	}
 	client := console.NewClient(cfg.AdminSocket)
-	defer daemon.NotifySystemd(func(ctx context.Context) (string, error) {
+	endNotices := daemon.NotifySystemd(func(ctx context.Context) (string, error) {
 		st, err := client.Status(ctx)
 		return describeState(st), err
-	})()
+	})
 	output := daemon.OutputFile(cfg)
-	return runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, output), output)
+	err = runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, output), output)
+	endNotices(errors.Is(err, node.ErrAgain))
+	return err
 }
 
 // runner is the part of a node that runUntilSignal uses.

@@ -92,6 +92,19 @@ func (l *launch) origin(ctx context.Context) (o origin, err error) {
 	return o, err
 }
 
+// checkRestart implements node.World.CheckRestart for the launch of this process. A child process makes the check,
+// because only the installed program knows whether it runs here and accepts the files.
+func (l *launch) checkRestart(ctx context.Context, force bool) error {
+	var out bytes.Buffer
+	err := l.start(ctx, &out, "--dry-run", "--"+checkRequiredFlag, fmt.Sprintf("--%s=%t", checkDropsFlag, !force))
+	if _, exited := errors.AsType[exit](err); exited && out.Len() > 0 {
+		return errors.New(strings.ReplaceAll(strings.TrimSpace(out.String()), "quorate: ", ""))
+	} else if err != nil {
+		return fmt.Errorf("the installed program does not run: %w", err)
+	}
+	return nil
+}
+
 // warnOfIgnored names the settings in environ that a repetition of l does not apply, such as a new password.
 func (l *launch) warnOfIgnored(warnings io.Writer, environ []string, old config.Sources) {
 	for _, v := range environ {
@@ -119,7 +132,7 @@ func (l *launch) start(ctx context.Context, out io.Writer, flags ...string) erro
 }
 
 func (l *launch) startIn(ctx context.Context, dir string, out, errs io.Writer, flags ...string) error {
-	bin, err := daemon.Executable()
+	bin, err := daemon.Program()
 	if err != nil {
 		return err
 	}

@@ -166,8 +166,12 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	return nil
 }
 
-// checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
-const checkDropsFlag = "check-drops"
+// The hidden flags that add checkDrops and checkRequired to "quorate start --dry-run". A running node passes them to the
+// program of the next release, so their names must stay.
+const (
+	checkDropsFlag    = "check-drops"
+	checkRequiredFlag = "check-required"
+)
 
 // checkDrops returns an error if the running node would drop or abandon pending messages with next.
 func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) error {

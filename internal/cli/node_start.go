@@ -55,6 +55,8 @@ gives status 1 while the node runs.`,
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	drops := c.Flags().Bool(checkDropsFlag, false, "with --dry-run, fail if the changes would drop pending messages of the running node")
 	c.Flags().Lookup(checkDropsFlag).Hidden = true
+	required := c.Flags().Bool(checkRequiredFlag, false, "with --dry-run, fail if the node would lack logins or permissions that its cluster requires")
+	c.Flags().Lookup(checkRequiredFlag).Hidden = true
 	sources := c.Flags().Bool(printSourcesFlag, false, "encode the sources of the configuration for quorate restart, but start no node")
 	c.Flags().Lookup(printSourcesFlag).Hidden = true
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -66,7 +68,10 @@ gives status 1 while the node runs.`,
 		case err != nil:
 			return err
 		case *dryRun:
-			if err := checkStart(c.Context(), cfg); err != nil || !*drops {
+			if err = checkStart(c.Context(), cfg); err == nil && *required {
+				err = checkRequired(c.Context(), cfg)
+			}
+			if err != nil || !*drops {
 				return err
 			}
 			return checkDrops(c.Context(), c.ErrOrStderr(), cfg)

@@ -141,7 +141,7 @@ func (t *remoteTransport) explain(r *http.Request, err error) error {
 		return errors.New("the node's certificate is signed by an unknown authority: specify the certificate of its CA with --ca-file")
 	case untrusted:
 		return err
-	case noTLS:
+	case noTLS, isAlert(err) && strings.HasSuffix(err.Error(), "internal error"): // a plain console accepts TLS only from a standby site
 		return errors.New("the port does not use TLS: check the port, or use http:// if the console has no TLS")
 	case isAlert(err):
 		return fmt.Errorf("the node refuses the TLS connection, for example because it requires a client certificate: %w", err)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -24,6 +25,9 @@ type World struct {
 	// Reload reads the configuration again, for the settings that can change without a restart. If
 	// Reload is nil, no setting is reloaded.
 	Reload func() (*config.Config, error)
+	// CheckRestart returns the reason why a new process would not start or serve. Without force, it also refuses files that
+	// would drop pending messages. If it is nil, the node refuses to restart.
+	CheckRestart func(ctx context.Context, force bool) error
 	// LogLevel is the level of the node's logger. If it is nil, a changed level needs a restart.
 	LogLevel *slog.LevelVar
 	// StoreOptions lets a test change the options of the store before the node opens it. It may be nil.

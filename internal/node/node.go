@@ -81,6 +81,9 @@ type Node struct {
 	edge      atomic.Pointer[edgeRole] // nil unless this node runs with clients="all"
 	reporting sync.Mutex               // keeps the reports of reportEdge in order
 
+	restartAsked atomic.Bool // Restart has been called
+	stopIsFinal  atomic.Bool // Stop has been called, which overrides a restart
+
 	askOnce   sync.Once
 	stopAsked chan struct{} // closed when a graceful stop is requested
 	stopOnce  sync.Once
@@ -149,6 +152,10 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 // ErrAgain to request a restart. Any other error needs an operator.
 func (n *Node) Run(ctx context.Context) error {
 	defer close(n.done)
+	return n.restartOr(ctx, n.run(ctx))
+}
+
+func (n *Node) run(ctx context.Context) error {
 	endpoint, err := console.Listen(n.cfg.AdminSocket)
 	if err != nil {
 		return err
@@ -196,6 +203,7 @@ func (n *Node) Run(ctx context.Context) error {
 		run("history", n.history.Run)
 	}
 	run("disk", n.retryDisk)
+	run("restart", n.limitRestart)
 	run("repair", n.runRepair)
 	run("disk space", n.watchDiskSpace)
 	run("scrubber", func(ctx context.Context) error { return n.runScrubber(ctx, n) })
@@ -235,6 +243,11 @@ func (n *Node) Run(ctx context.Context) error {
 // Stop starts a graceful stop and returns immediately. A master transfers leadership first, and a
 // node with clients="all" moves its clients to other nodes. Run returns when the stop is complete.
 func (n *Node) Stop() {
+	n.stopIsFinal.Store(true)
+	n.beginStop()
+}
+
+func (n *Node) beginStop() {
 	n.askOnce.Do(func() {
 		n.beforeStop = n.lastTransfer.Load()
 		close(n.stopAsked)
@@ -247,7 +260,7 @@ func (n *Node) Stop() {
 // stopServices makes the role loop transfer leadership and return.
 func (n *Node) stopServices() { n.stopOnce.Do(func() { close(n.stop) }) }
 
-// stopRequested reports whether Stop has been called.
+// stopRequested reports whether a graceful stop has begun.
 func (n *Node) stopRequested() bool {
 	select {
 	case <-n.stopAsked:

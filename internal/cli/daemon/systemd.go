@@ -20,18 +20,22 @@ const (
 // NotifySystemd reports the node's state to systemd until stop is called. It does nothing if
 // systemd did not start this process. It periodically calls the function state for a one-line
 // description, and declares the service ready as soon as a call succeeds. A node that is still
-// waiting for other nodes therefore counts as started.
-func NotifySystemd(state func(context.Context) (string, error)) (stop func()) {
+// waiting for other nodes therefore counts as started. The argument of stop says whether Reexec follows.
+func NotifySystemd(state func(context.Context) (string, error)) (stop func(again bool)) {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
-		return func() {}
+		return func(bool) {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { reportChanges(ctx, state) })
-	return func() {
+	return func(again bool) {
 		cancel()
 		wg.Wait()
-		_, _ = systemd.SdNotify(false, systemd.SdNotifyStopping) // systemd also notices the exit
+		message := systemd.SdNotifyStopping
+		if again { // systemd would kill a process that has announced its stop and keeps running
+			message = "STATUS=restarting"
+		}
+		_, _ = systemd.SdNotify(false, message) // systemd also notices an exit
 	}
 }
 

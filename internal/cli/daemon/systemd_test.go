@@ -37,6 +37,11 @@ func TestNotifySystemd(t *testing.T) {
 		return "master", nil
 	})
 	expect("READY=1\nSTATUS=master")
-	stop()
+	stop(false)
 	expect("STOPPING=1")
+
+	stop = NotifySystemd(func(context.Context) (string, error) { return "slave", nil })
+	expect("READY=1\nSTATUS=slave")
+	stop(true)
+	expect("STATUS=restarting")
 }

@@ -116,6 +116,8 @@ var equivalents = map[string]Equivalent{
 
 	"POST /cluster/transfer":     {Do: "transfer", Own: true},
 	"POST /cluster/drain":        {Do: "drain", Own: true},
+	"POST /cluster/restart":      {Do: model.RestartAction, Own: true},
+	"GET /cluster/restart/check": {Do: model.CheckRestartAction, Own: true},
 	"POST /cluster/lift":         {Do: model.LiftAction, Own: true},
 	"DELETE /cluster/lift":       {Do: model.UndoLiftAction, Own: true},
 	"POST /cluster/verify":       {Do: "verify", Own: true},

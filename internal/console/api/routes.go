@@ -105,7 +105,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, historyRoutes, drainRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, auditRoutes, traceRoutes, searchRoutes, storedRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, restartRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, auditRoutes, traceRoutes, searchRoutes, storedRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
 	routes = withPreviews(routes)
 }
 

@@ -97,8 +97,29 @@ done
 systemctl enable --now quorate@n1 quorate@n2 quorate@n3
 await quorate cluster status --complete --config /etc/quorate/n1/activemq.xml
 systemctl reload quorate@n1
+
+# The nodes restart in their own processes, with a replaced program, and systemd keeps them running.
+units() { systemctl show -p MainPID -p ActiveState -p SubState -p NRestarts quorate@n1 quorate@n2 quorate@n3; }
+term() { quorate cluster status --data /var/lib/quorate-n1 | sed -n '1s/.* term \([0-9]*\) .*/\1/p'; }
+cluster='failover:(tcp://127.0.0.1:6001,tcp://127.0.0.1:6002,tcp://127.0.0.1:6003)'
+before=$(units)
+first=$(term)
+cp -p /usr/bin/quorate /usr/bin/quorate.new
+mv /usr/bin/quorate.new /usr/bin/quorate
+quorate producer --broker-url "$cluster" --destination /queue/restart --count 3000 --sleep 10 --quiet &
+quorate cluster restart --data /var/lib/quorate-n1
+wait $!
+quorate consumer --broker-url "$cluster" --destination /queue/restart --count 3000 --quiet
+[ "$(units)" = "$before" ]
+[ "$(term)" = $((first + 1)) ]
+for n in 1 2 3; do
+	[ "$(runuser -u quorate -- stat -L -c %i /proc/"$(systemctl show -p MainPID --value quorate@n$n)"/exe)" = "$(stat -c %i /usr/bin/quorate)" ]
+done
+quorate config reload --all --data /var/lib/quorate-n1
+
 fails 'use systemctl' quorate restart --data /var/lib/quorate-n1
 systemctl stop quorate@n1
+fails 'no node was restarted' quorate cluster restart --data /var/lib/quorate-n2
 fails 'use systemctl' quorate start --config /etc/quorate/n1/activemq.xml
 quorate producer --broker-url 'failover:(tcp://127.0.0.1:6002,tcp://127.0.0.1:6003)' --count 10
 quorate store verify "$(dirname /var/lib/quorate-n1/*/IDENTITY)"
