@@ -99,21 +99,20 @@ groups:
           description: "A failover would change the broker's behaviour, or lock users out. `quorate doctor` names the parts that differ."
       - alert: QuorateVersionsDiffer
         expr: max by (broker) (quorate_member_version_differs) == 1
-        for: 1d
+        for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The nodes of {{ $labels.broker }} have run different versions for a day"
+          summary: "The nodes of {{ $labels.broker }} have run different versions for an hour"
           description: "Finish the upgrade. `quorate cluster status` shows the version of each node."
       - alert: QuorateBackupsStopped
         # 26 hours suit a nightly backup.
-        expr: time() - (max by (broker) (quorate_backup_timestamp_seconds) > 0) > 26 * 3600
+        expr: time() - (max by (broker) (quorate_backup_timestamp_seconds) != 0) > 26 * 3600
         labels: {severity: warning}
         annotations:
           summary: "The latest backup of {{ $labels.broker }} is {{ $value | humanizeDuration }} old"
           description: "Check the job that runs `quorate backup`. The Backups page of the web console shows where it ran last."
       - alert: QuorateNoBackup
-        expr: max by (broker) (quorate_backup_timestamp_seconds) == 0
-        for: 26h
+        expr: max by (broker) (quorate_backup_timestamp_seconds) == 0 and on (broker) time() - min by (broker) (process_start_time_seconds{job="quorate"}) > 26 * 3600
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.broker }} has never been backed up"

@@ -243,20 +243,23 @@ tests:
           - {labels: '{alertname="QuorateBalanceWrong", destination="prices"}', value: 1}
 
   - name: stopped backups and differing nodes
-    interval: 4m
+    interval: 1m
     input_series:
-      - {series: 'up{job="quorate", instance="n1"}', values: '1x420'}
-      - {series: 'quorate_backup_timestamp_seconds{broker="stopped", instance="n1"}', values: '60x420'}
-      - {series: 'quorate_backup_timestamp_seconds{broker="never", instance="n1"}', values: '0x420'}
-      - {series: 'quorate_backup_timestamp_seconds{broker="nightly", instance="n1"}', values: '60x360 86460x59'}
-      - {series: 'quorate_backup_timestamp_seconds{broker="nightly", instance="n2"}', values: '0x420'}
-      - {series: 'quorate_node_role{broker="b", instance="n1", role="master"}', values: '1x420'}
-      - {series: 'quorate_member_config_differs{broker="b", instance="n1", member="n2"}', values: '1x420'}
-      - {series: 'quorate_member_config_differs{broker="b", instance="n1", member="n3"}', values: '0x402 1x17'}
-      - {series: 'quorate_member_version_differs{broker="b", instance="n1", member="n2"}', values: '1x420'}
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x70'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="stopped", instance="n1"}', values: '-100000x70'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="never", instance="n1"}', values: '0x70'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="nightly", instance="n1"}', values: '-100000x10 600x59'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="nightly", instance="n2"}', values: '0x70'}
+      - {series: 'process_start_time_seconds{job="quorate", broker="never", instance="n1"}', values: '-100000x70'}
+      - {series: 'quorate_backup_timestamp_seconds{broker="new", instance="n1"}', values: '0x70'}
+      - {series: 'process_start_time_seconds{job="quorate", broker="new", instance="n1"}', values: '0x70'}
+      - {series: 'quorate_node_role{broker="b", instance="n1", role="master"}', values: '1x70'}
+      - {series: 'quorate_member_config_differs{broker="b", instance="n1", member="n2"}', values: '1x70'}
+      - {series: 'quorate_member_config_differs{broker="b", instance="n1", member="n3"}', values: '0x55 1x14'}
+      - {series: 'quorate_member_version_differs{broker="b", instance="n1", member="n2"}', values: '1x70'}
     promql_expr_test:
       - expr: count by (alertname, broker, member) (ALERTS{alertstate="firing"})
-        eval_time: 27h
+        eval_time: 65m
         exp_samples:
           - {labels: '{alertname="QuorateBackupsStopped", broker="stopped"}', value: 1}
           - {labels: '{alertname="QuorateNoBackup", broker="never"}', value: 1}

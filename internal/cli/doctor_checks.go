@@ -80,15 +80,16 @@ func eachNode(run func(*patient, found)) func(*survey, found) {
 
 func checkExamined(s *survey, report found) {
 	for _, p := range s.nodes {
-		for _, err := range p.errs {
-			remedy := "Run the command again, or run it on the machine of that node."
-			if refusal, ok := errors.AsType[*console.Refusal](err); ok && refusal.Status == http.StatusForbidden {
-				remedy = "Run the command on the machine of that node, or as a user with the role admin and all permissions."
-			} else if errors.Is(err, errEarlierVersion) {
-				remedy = "Upgrade the node."
-			}
-			report(p.name, "The node was not fully examined: "+err.Error(), remedy)
+		if p.err == nil {
+			continue
 		}
+		remedy := "Run the command again, or run it on the machine of that node."
+		if refusal, ok := errors.AsType[*console.Refusal](p.err); ok && refusal.Status == http.StatusForbidden {
+			remedy = "Run the command on the machine of that node, or as a user with the role admin and all permissions."
+		} else if errors.Is(p.err, errEarlierVersion) {
+			remedy = "Upgrade the node."
+		}
+		report(p.name, "The node was not fully examined: "+p.err.Error(), remedy)
 	}
 }
 
@@ -289,12 +290,15 @@ func checkBackups(s *survey, report found) {
 	var latest *backup.Receipt
 	var now time.Time
 	for _, p := range s.nodes {
-		if b := p.backups; b != nil && (latest == nil || b.Latest != nil && b.Latest.Follows(latest)) {
-			latest, now = b.Latest, b.Now
+		if p.backups == nil { // the node may know a later backup, and it is reported as unexamined
+			return
+		}
+		if own := p.backups.Latest; own != nil && own.Follows(latest) {
+			latest, now = own, p.backups.Now
 		}
 	}
 	switch {
-	case s.view.Site != nil || now.IsZero():
+	case s.view.Site != nil:
 	case latest == nil:
 		report("", "No backup has been made.", "Run quorate backup DIR, and schedule it: see docs/backup.md.")
 	case now.Sub(latest.Time) > s.maxBackupAge:

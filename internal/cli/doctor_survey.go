@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -22,14 +23,14 @@ type survey struct {
 	maxBackupAge time.Duration
 }
 
-// A patient is one node of a survey. A pointer is nil if the node did not give that answer, and errs then says why.
+// A patient is one node of a survey. A pointer is nil if the node did not give that answer, and err then says why.
 type patient struct {
 	name       string
 	status     *console.Status
 	backups    *api.Backups
 	inspection *console.Inspection
 	overview   *api.Overview // only of the master
-	errs       []error
+	err        error         // the first failure
 
 	// With backups: the node's clock is at least minAhead and at most maxAhead ahead of this command's clock.
 	// The difference between the two is the duration of the request.
@@ -93,7 +94,7 @@ func (p *patient) visit(ctx context.Context, entry *console.Client, query string
 // errEarlierVersion stands for the answer of a node that lacks a route.
 var errEarlierVersion = errors.New("it runs an earlier version, which cannot report on its configuration and its machine")
 
-// answerOf returns the answer to a route. After a failure, it adds the error to p and returns nil.
+// answerOf returns the answer to a route. After a failure, it records the error in p and returns nil.
 func answerOf[T any](p *patient, get func(route string, out any) error, route string) *T {
 	answer := new(T)
 	err := get(route, answer)
@@ -101,7 +102,7 @@ func answerOf[T any](p *patient, get func(route string, out any) error, route st
 		err = errEarlierVersion
 	}
 	if err != nil {
-		p.errs = append(p.errs, err)
+		p.err = cmp.Or(p.err, err)
 		return nil
 	}
 	return answer

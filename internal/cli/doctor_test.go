@@ -246,7 +246,10 @@ func TestDoctorChecks(t *testing.T) {
 		"a node of an earlier release": {func(_ *survey, _, b *patient) {
 			b.inspection = answerOf[console.Inspection](b, func(string, any) error { return &console.Refusal{Status: 404} }, "inspection")
 		}, "unexamined b"},
-		"a node without an answer": {func(_ *survey, _, b *patient) { *b = patient{name: "b", errs: []error{context.DeadlineExceeded}} }, "unexamined b"},
+		"a backup that only a silent node knows": {func(s *survey, a, b *patient) {
+			a.backups.Latest, s.nodes[2].backups.Latest, b.backups, b.err = nil, nil, nil, context.DeadlineExceeded
+		}, "unexamined b"},
+		"a node without an answer": {func(_ *survey, _, b *patient) { *b = patient{name: "b", err: context.DeadlineExceeded} }, "unexamined b"},
 	} {
 		s := soundSurvey()
 		c.plant(s, s.nodes[0], s.nodes[1])
