@@ -255,7 +255,7 @@ func checkCertificates(p *patient, report found) {
 	for _, c := range p.inspection.Certificates {
 		if time.Until(c.Expires) < certificateNotice {
 			report(p.name, fmt.Sprintf("The certificate of %s is valid only until %s.", cmp.Or(c.Subject, "this node"), formatTime(c.Expires)),
-				"Replace its key store. The node reads the new file without a restart.")
+				"Replace its key store, with quorate renew if quorate init has made it. The node reads the new file without a restart.")
 		}
 	}
 }
