@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,8 @@ only for these names. A port after a name changes the port for replication.
 		if err != nil {
 			return usageError{err}
 		}
+		_, stop := interruptible(c.Context()) // a signal must not leave half of the files
+		defer stop()
 		expiry, err := cluster.Write(*dir, time.Now())
 		if err != nil {
 			return err
@@ -57,10 +60,17 @@ only for these names. A port after a name changes the port for replication.
 		result := newCluster{Dir: *dir, Broker: cluster.Name, Nodes: cluster.Hosts, NodeDir: in(setup.NodeDir), AdminFile: in(setup.AdminFile),
 			CAFile: in(setup.CAFile), CAKeyFile: in(setup.CAKeyFile), TrustStore: in(setup.TrustStoreFile), SpringFile: in(setup.SpringFile),
 			ClientURL: cluster.ClientURL(), Consoles: cluster.ConsoleURLs(), Spring: cluster.SpringSettings(), Expires: expiry}
-		return present(c, result, result.print)
+		if err := present(c, result, result.print); err != nil || !slices.ContainsFunc(cluster.Hosts, isIPv6) {
+			return err
+		}
+		_, err = fmt.Fprintln(c.ErrOrStderr(), "\nwarning: ActiveMQ's Java client cannot use TLS with an IPv6 address. For Java applications, give the nodes names, "+
+			"add them with quorate renew --add NAMES, and put them into the URL")
+		return err
 	}
 	return c
 }
+
+func isIPv6(host string) bool { return strings.Contains(host, ":") }
 
 // onlyLists refuses arguments, which usually are the rest of a list with spaces.
 func onlyLists(_ *cobra.Command, args []string) error {
@@ -90,7 +100,7 @@ type newCluster struct {
 func (n *newCluster) print(out io.Writer) error {
 	var copies []string
 	for _, host := range n.Nodes {
-		if strings.Contains(host, ":") {
+		if isIPv6(host) {
 			host = "[" + host + "]"
 		}
 		copies = append(copies, "scp -r "+shellPath(n.NodeDir)+" "+setup.Quote(host+":"))
@@ -108,7 +118,7 @@ func (n *newCluster) print(out io.Writer) error {
      sudo quorate install ~/%[4]s     # with the package
      bin/quorate install ~/%[4]s      # in the archive
 
-3. Check the cluster from this machine:
+3. Check the cluster from this machine. Until you have run quorate backup DIR, the doctor asks for a backup:
      . %s && quorate doctor
 
 The console is at %s. The password of its user %s is in %s.

@@ -39,7 +39,9 @@ The old content of a file stays beside it, under a name such as .node.pem.previo
 	replace := c.Flags().StringSlice("replace", nil, "comma-separated `files` to replace, such as node.pem")
 	noStart := c.Flags().Bool("no-start", false, "do not start the node")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ctx, out, service := c.Context(), c.OutOrStdout(), serviceOfProgram()
+		ctx, stop := interruptible(c.Context()) // a signal fails the check, which restores the files
+		defer stop()
+		out, service := c.OutOrStdout(), serviceOfProgram()
 		target, err := installTarget(service)
 		if err != nil {
 			return err

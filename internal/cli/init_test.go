@@ -20,7 +20,7 @@ func TestInit(t *testing.T) {
 			t.Errorf("%s: exit status %d: %s", line, code, out)
 		}
 	}
-	text := must(t, "init", "--nodes", "A, 10.0.0.2", "--nodes", "fd00::3")
+	text, _ := runHere(t, "init", "--nodes", "A, 10.0.0.2", "--nodes", "fd00::3")
 	golden(t, file, regexp.MustCompile(`\d{4}-\d\d-\d\d`).ReplaceAllString(text, "DATE"))
 	if out, code := runHere(t, "init", "--nodes", "a"); code != 1 || !strings.Contains(out, "already exists") {
 		t.Errorf("a second init: exit status %d: %s", code, out)

@@ -98,8 +98,8 @@ func (s *site) onEachNode(ctx context.Context, script string) {
 // TestClusterSetup follows docs/installation.md from empty hosts to a Spring Boot application, and then renews the
 // certificate as docs/access.md says.
 func TestClusterSetup(t *testing.T) {
-	steps := scriptsOf(t, "docs/installation.md", "With TLS and logins", 5)
-	write, distribute, install, check, send := steps[0], steps[1], steps[2], steps[3], steps[4]
+	steps := scriptsOf(t, "docs/installation.md", "With TLS and logins", 6)
+	write, distribute, install, check, send, examine := steps[0], steps[1], steps[2], steps[3], steps[4], steps[5]
 	renewal := scriptsOf(t, "docs/access.md", "Renew or revoke a certificate", 2)
 	s := newSite(t)
 	t.Parallel()
@@ -117,10 +117,11 @@ func TestClusterSetup(t *testing.T) {
 		return err
 	})
 	s.operate(ctx, check+send, "1 acknowledged")
+	s.operate(ctx, check+strings.TrimSpace(examine)+" --skip disk,memory,files,clocks,network", "all is well") // these depend on the test's machine
 	s.onEachNode(ctx, `quorate config check --strict conf/activemq.xml; [ -z "$(find conf -type f -perm /077)" ]`)
 
 	const asApplication = `QUORATE_URL_USER=app QUORATE_URL_PASSWORD=$(sed -n 's/.*password=//p' quorate-cluster/client/application.properties)`
-	s.operate(ctx, check+asApplication+"\n! quorate queue list", "role")
+	s.operate(ctx, check+asApplication+"\n! quorate queue list", "has no console role")
 
 	if proc.Long {
 		classes := strings.TrimSpace(string(must(exec.Command(root+"/scripts/jms.sh", "6.4.1", "boot").Output())))
