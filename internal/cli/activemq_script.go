@@ -15,14 +15,6 @@ import (
 // When this program is run under the name activemq, it replaces ActiveMQ's start script. It then
 // has the same tasks, options and exit statuses as that script.
 
-// A stopResult is the result of stopping a node.
-type stopResult struct {
-	PID      int               `json:"pid,omitempty"`
-	Stopped  bool              `json:"stopped"`
-	Killed   bool              `json:"killed"`
-	Handover *console.Handover `json:"handover,omitempty"`
-}
-
 // unsupportedTasks maps the ActiveMQ tasks that are not implemented to their alternatives.
 var unsupportedTasks = map[string]string{
 	"create":   "copy bin and conf to another directory, and set ACTIVEMQ_BASE",

@@ -96,6 +96,7 @@ func TestUndo(t *testing.T) {
 		{[]string{"subscription", "create", "c", "new", "t"}, "exists now"},
 		{[]string{"subscription", "delete", "c", "s"}, "with 1 message"},
 		{[]string{"subscription", "delete", "c", "idle"}, "with 0 messages"},
+		{[]string{"job", "move", jobs[0].Name, "5h"}, "moved"},
 		{[]string{"job", "remove", jobs[0].Name}, "removed"},
 	} {
 		text, undo, _ := strings.Cut(run(c.args...), "\nto undo: ")

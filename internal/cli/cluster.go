@@ -20,7 +20,7 @@ import (
 
 func clusterCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, restart the nodes, or recover from lost nodes"}
-	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRestartCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), clusterLiftCommand(), podCommand())
+	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRestartCommand(), clusterRecoverCommand(), clusterApproveCommand(), clusterReplaceCommand(), clusterInitCommand(), clusterLiftCommand(), withoutJSON(podCommand(), "it runs in the foreground and has only a log"))
 	return c
 }
 
@@ -42,7 +42,6 @@ every log entry.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print the status of each node as JSON")
 	complete := c.Flags().Bool("complete", false, "also exit with status 1 if a node is missing, is catching up, or is not eligible for election")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		clients, err := s.clients()
@@ -68,11 +67,8 @@ every log entry.`,
 		}
 		reasons = append(reasons, incompleteReasons(bestInformed(informed))...)
 		reasons = append(reasons, bridgeFaults(bestInformed(informed).Bridges)...)
-		show := func() error { return printCluster(c.OutOrStdout(), informed) }
-		if *asJSON {
-			show = func() error { return printJSON(c.OutOrStdout(), answers) }
-		}
-		err = cmp.Or(show(), clusterExitStatus(bestInformed(answers), *complete))
+		err = present(c, answers, func(out io.Writer) error { return printCluster(out, informed) })
+		err = cmp.Or(err, clusterExitStatus(bestInformed(answers), *complete))
 		if *complete && len(reasons) > 0 {
 			slices.Sort(reasons)
 			fmt.Fprintf(c.ErrOrStderr(), "quorate: the cluster is not complete: %s\n", printable(strings.Join(slices.Compact(reasons), "; ")))
@@ -303,7 +299,6 @@ A running purge, removal, move or retry fails. Repeat it at the next master.`,
 	s := socketsOf(c)
 	var timeout time.Duration
 	periodVar(c.Flags(), &timeout, "timeout", 30*time.Second, "how long to wait until the other node is master")
-	asJSON := c.Flags().Bool("json", false, "print the result as JSON")
 	force := c.Flags().Bool("force", false, "discard the messages that cannot be passed on")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		to := ""
@@ -316,14 +311,16 @@ A running purge, removal, move or retry fails. Repeat it at the next master.`,
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
-		if !*asJSON {
-			return transfer(ctx, c.OutOrStdout(), clients, to, *force)
-		}
 		result, err := requestTransfer(ctx, clients, to, *force)
 		if err != nil {
 			return err
 		}
-		return printJSON(c.OutOrStdout(), result)
+		result.undoing = undoWith(c, "cluster transfer", []string{result.From})
+		return present(c, result, func(out io.Writer) error {
+			result.print(out)
+			_, err := io.WriteString(out, result.note())
+			return err
+		})
 	}
 	return c
 }

@@ -104,10 +104,9 @@ func jobMoveCommand() *cobra.Command {
 		}
 		result := struct {
 			change
-			At       time.Time `json:"at"`
-			Previous time.Time `json:"previous,omitzero"`
+			api.Rescheduled
 		}{ID: args[0], At: at}
-		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, &result); err != nil {
+		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, &result.Rescheduled); err != nil {
 			return err
 		}
 		if !result.Previous.IsZero() { // a master of an earlier version omits it

@@ -181,7 +181,7 @@ func TestJobCommands(t *testing.T) {
 			t.Errorf("%v: exit status %d: %s", args, code, errs)
 		}
 	}
-	if out, want := run("job", "move", id, "2096-12-24T18:00:00Z"), "moved "+id+" to 2096-12-24T18:00:00Z\n"; out != want {
+	if out, want := withoutUndo(run("job", "move", id, "2096-12-24T18:00:00Z")), "moved "+id+" to 2096-12-24T18:00:00Z\n"; out != want {
 		t.Errorf("%q, want %q", out, want)
 	}
 	if out := run("job", "list", "--count", "1"); !strings.Contains(out, "2096-12-2") || !strings.Contains(out, "queue://q") {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/gob"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -126,9 +127,24 @@ func readNULSeparated(name string) ([]string, error) {
 	return strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), nil
 }
 
-// start runs "quorate start" in the same way as l, with additional flags.
+// start runs "quorate start" in the same way as l, with additional flags. It passes --json on, and adopts the result.
 func (l *launch) start(ctx context.Context, out io.Writer, flags ...string) error {
-	return l.startIn(ctx, l.dir, out, out, flags...)
+	if !wantsJSON(ctx) {
+		return l.startIn(ctx, l.dir, out, out, flags...)
+	}
+	var printed bytes.Buffer
+	err := l.startIn(ctx, l.dir, &printed, out, append(flags, "--json")...)
+	var result struct{ Error string }
+	if json.Unmarshal(printed.Bytes(), &result) != nil {
+		return err
+	}
+	if !slices.Contains(flags, "--dry-run") {
+		setResult(ctx, json.RawMessage(printed.Bytes()))
+	}
+	if status, exited := errors.AsType[exit](err); exited {
+		return printedError{result.Error, status}
+	}
+	return err
 }
 
 func (l *launch) startIn(ctx context.Context, dir string, out, errs io.Writer, flags ...string) error {

@@ -68,6 +68,7 @@ gives status 1 while the node runs.`,
 		case err != nil:
 			return err
 		case *dryRun:
+			setResult(c.Context(), map[string]string{"configuration": cfg.File, "data": cfg.DataDir, "store": cfg.Store.Dir})
 			if err = checkStart(c.Context(), cfg); err == nil && *required {
 				err = checkRequired(c.Context(), cfg)
 			}
@@ -113,20 +114,19 @@ With --ready, the exit status is 0 only for a master that serves clients or a sl
 has caught up with the master.`,
 	}
 	s := settingsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print the node's full status as JSON")
 	ready := c.Flags().Bool("ready", false, "also exit with status 1 if the node is running but not ready")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, err := s.locate(args)
 		if err != nil {
 			return err
 		}
-		return status(c.Context(), c.OutOrStdout(), cfg, *asJSON, *ready)
+		return status(c, cfg, *ready)
 	}
 	return c
 }
 
-func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, ready bool) error {
-	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(5*time.Second))
+func status(c *cobra.Command, cfg *config.Config, ready bool) error {
+	ctx, cancel := context.WithTimeout(c.Context(), timing.Timeout(5*time.Second))
 	defer cancel()
 	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
 	pid, running := daemon.RunningPID(cfg.PIDFile)
@@ -135,29 +135,22 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 		code = exit(1)
 	}
 	switch {
-	case err == nil && asJSON:
-		return cmp.Or(printJSON(out, st), code)
 	case err == nil:
-		fmt.Fprintf(out, "%s: %s\n", runningText(st.PID), describeState(st))
-		return code
+		return cmp.Or(presentf(c, st, "%s: %s", runningText(st.PID), describeState(st)), code)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("this user has no permission to check whether a node is running: %w", err)
 	case !running && daemon.Unreachable(err):
 		return fmt.Errorf("cannot determine whether a node is running: %w", err)
-	case asJSON && running:
-		return cmp.Or(printJSON(out, console.Status{PID: pid, Reason: "the node does not respond: " + err.Error(), Fault: true}), code)
-	case asJSON:
-		return cmp.Or(printJSON(out, console.Status{Reason: "no node is running in " + cfg.DataDir}), error(exit(1)))
 	case running:
-		fmt.Fprintf(out, "%s, but does not respond on its management socket: %v\n", runningText(pid), err)
-		return code
+		st = console.Status{PID: pid, Reason: "the node does not respond: " + err.Error(), Fault: true}
+		return cmp.Or(presentf(c, st, "%s, but does not respond on its management socket: %v", runningText(pid), err), code)
 	}
+	text := "quorate is not running (" + cfg.DataDir + ")"
 	if asActiveMQ() {
-		fmt.Fprintln(out, "ActiveMQ not running")
-	} else {
-		fmt.Fprintf(out, "quorate is not running (%s)\n", cfg.DataDir)
+		text = "ActiveMQ not running"
 	}
-	return exit(1)
+	st = console.Status{Reason: "no node is running in " + cfg.DataDir}
+	return cmp.Or(presentf(c, st, "%s", text), error(printedError{st.Reason, 1}))
 }
 
 // runningText returns the status line of a running node. If the program is called activemq, it uses
@@ -257,6 +250,7 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
+	setResult(ctx, console.Status{PID: cmd.Process.Pid, Reason: "the node has not answered yet"})
 	fmt.Fprintf(out, "starting node, process %d, log %s\n", cmd.Process.Pid, cmp.Or(cfg.Log.File, name))
 	return awaitReady(ctx, out, cfg, ended, wait, func() { tail(out, name, before) })
 }
@@ -274,6 +268,7 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 		select {
 		case err := <-ended:
 			printLog()
+			setResult(ctx, nil)
 			if err == nil {
 				err = errors.New("exit status 0")
 			}
@@ -296,6 +291,7 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 			continue // the node has not opened its socket yet
 		}
 		last = st
+		setResult(ctx, st)
 		if text := describeState(st); text != lastText {
 			lastText = text
 			fmt.Fprintf(out, "  %s\n", text)
@@ -337,7 +333,7 @@ func startResult(err error, ready bool) error {
 	}
 	service := os.Getenv("INVOCATION_ID") != "" && !isTerminal(os.Stdout)
 	if ready || notReady.status.Fault && !service {
-		return exit(1)
+		return printedError{notReady.Error(), 1}
 	}
 	return nil
 }
@@ -357,6 +353,14 @@ func tail(out io.Writer, name string, from int64) {
 	if err == nil {
 		out.Write(raw)
 	}
+}
+
+// A stopResult is the result of stopping a node.
+type stopResult struct {
+	PID      int               `json:"pid,omitempty"`
+	Stopped  bool              `json:"stopped"`
+	Killed   bool              `json:"killed"`
+	Handover *console.Handover `json:"handover,omitempty"`
 }
 
 // stop asks the node to stop and waits until its process has exited. It kills a node that does not
@@ -391,10 +395,13 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 			return fmt.Errorf("stop process %d: %w", pid, err)
 		}
 	}
+	result := &stopResult{PID: pid}
+	setResult(ctx, result)
 	fmt.Fprintf(out, "stopping %s\n", name)
 	if waitUntil(ctx, cfg.StopTimeout+2*time.Second, exited) {
 		defer time.AfterFunc(time.Second, endWatch).Stop() // the report has arrived, unless the socket belongs to another process
-		printHandover(out, report())
+		result.Stopped, result.Handover = true, report()
+		printHandover(out, result.Handover)
 		fmt.Fprintln(out, "stopped")
 		return nil
 	}
@@ -411,6 +418,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	if !waitUntil(ctx, 10*time.Second, exited) {
 		return fmt.Errorf("process %d is still running after SIGKILL", pid)
 	}
+	result.Stopped, result.Killed = true, true
 	return nil
 }
 

@@ -89,7 +89,7 @@ func init() { // an init function avoids an initialization cycle
 		{"DELETE", "/connections/{id}", "close a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
 
 		{"GET", "/scheduled", "list scheduled messages", model.Monitor, []parameter{{"due", "integer", "The field `due` of the last item of the previous page, in milliseconds since 1970."}, {"id", "integer", "The field `id` of the last item of the previous page."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}, nil, []console.Job{}, scheduled},
-		{"PUT", "/scheduled/{id}", "change the due time of a scheduled message", model.Operator, []parameter{{"force", "boolean", "If `true`, accepts a time in the past, which delivers the message at once."}}, Time{}, nil, reschedule},
+		{"PUT", "/scheduled/{id}", "change the due time of a scheduled message", model.Operator, []parameter{{"force", "boolean", "If `true`, accepts a time in the past, which delivers the message at once."}}, Time{}, Rescheduled{}, reschedule},
 		{"DELETE", "/scheduled/{id}", "remove a scheduled message", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.RemoveJob(c.Context(), c.PathValue("id")) }},
 
 		{"GET", "/bin", "list the entries of the bin, newest first", model.Monitor, listParameters, nil, List[Discard]{}, bin},
@@ -335,7 +335,17 @@ func reschedule(c *call) (any, error) {
 	if t.At.Before(c.s.Now().Add(-recentPast)) && !c.forced() {
 		return nil, fmt.Errorf("%w: %s has passed, so the message would be delivered at once: to do that, give the current time", model.ErrBad, t.At.Format(time.RFC3339))
 	}
-	return nil, c.s.Reschedule(c.Context(), c.PathValue("id"), t.At)
+	var review master.Review
+	if err := c.s.Reschedule(master.WithReview(c.Context(), &review), c.PathValue("id"), t.At); err != nil {
+		return nil, err
+	}
+	return Rescheduled{t.At, review.PreviousDue}, nil
+}
+
+// Rescheduled has the due times of a scheduled message after and before a change.
+type Rescheduled struct {
+	At       time.Time `json:"at"`
+	Previous time.Time `json:"previous,omitzero"`
 }
 
 func bin(c *call) (any, error) {
