@@ -31,9 +31,11 @@ var (
 )
 
 // ExposedSecrets returns the files that hold a private key, the security token or a password, and that every user of the
-// machine can read. more names further secret files. The result is empty on Windows, where a file's mode says nothing about that.
+// machine can read. more names further secret files. The result is empty on Windows and in a Kubernetes pod, where a file's mode
+// says nothing about that.
 func (c *Config) ExposedSecrets(more ...string) (exposed []string) {
-	if runtime.GOOS == "windows" {
+	isImageInPod := os.Getenv("KUBERNETES_SERVICE_HOST") != "" && os.Getenv("ACTIVEMQ_INSTALL_PATH") != ""
+	if isImageInPod || runtime.GOOS == "windows" {
 		return nil
 	}
 	secret, read := slices.Concat(more, c.keyStores()), append(c.Report().Files(), c.AccessFiles...)
