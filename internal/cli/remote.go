@@ -30,7 +30,7 @@ type remote struct {
 
 // remoteFlags are the flags of a remote.
 var remoteFlags = []struct{ name, usage string }{
-	{"url", "console `URL` of a node, such as https://mq1:8162, or several with commas; the default is $" + config.URLVariable + ", or else the node of this machine"},
+	{"url", "console `URL` of a node, such as https://mq1:8161, or several with commas; the default is $" + config.URLVariable + ", or else the node of this machine"},
 	{"user", "user `name` for --url; the default is $" + config.URLUserVariable},
 	{"password", "`password` for --url; prefer $" + config.URLPasswordVariable + ", --password-file or the prompt, because other users can see command arguments"},
 	{"password-file", "`file` with the password for --url"},
@@ -133,12 +133,12 @@ func parseConsoleURLs(list string) (all []*url.URL, err error) {
 			text = "https://" + text
 		}
 		if scheme, _, _ := strings.Cut(strings.ToLower(text), ":"); scheme != "http" && scheme != "https" {
-			return nil, usagef("%s: is not the scheme of a console, but perhaps of a messaging client: specify a URL such as https://mq1:8162 or http://mq1:8161", scheme)
+			return nil, usagef("%s: is not the scheme of a console, but perhaps of a messaging client: specify a URL such as https://mq1:8161", scheme)
 		}
 		u, err := url.Parse(text)
 		if err != nil || u.Hostname() == "" || u.RawQuery != "" {
 			text, _, _ = strings.Cut(text, "?") // an option could be a password
-			return nil, usagef("invalid URL %q: expected a console's URL without options, such as https://mq1:8162", text)
+			return nil, usagef("invalid URL %q: expected a console's URL without options, such as https://mq1:8161", text)
 		}
 		path, _, _ := strings.Cut(u.Path+"/", "/admin/") // as copied from a browser
 		u = &url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(strings.TrimRight(path, "/"), "/api/v1")}
