@@ -199,7 +199,7 @@ func (f lineFunc) Write(p []byte) (int, error) {
 func TestWaitingNodeFailsAStartOnlyOnRequest(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "")
 	err := awaitReady(t.Context(), lineFunc(func(string) {}), &config.Config{AdminSocket: t.TempDir() + "/s"}, nil, time.Nanosecond, nil)
-	if plain, ready := startResult(err, false), startResult(err, true); plain != nil || ready != exit(1) {
+	if plain, ready := startResult(err, false), startResult(err, true); plain != nil || !errors.Is(ready, exit(1)) {
 		t.Errorf("start returns %v, and %v with --ready", plain, ready)
 	}
 }
@@ -228,7 +228,7 @@ func TestSilentStart(t *testing.T) {
 	result := func() error {
 		return startResult(awaitReady(over, lineFunc(func(string) {}), cfg, nil, startWait, func() {}), false)
 	}
-	if err := result(); err != exit(1) {
+	if err := result(); !errors.Is(err, exit(1)) {
 		t.Errorf("without a socket, start returns %v", err)
 	}
 	socket, err := console.Listen(cfg.AdminSocket)
@@ -263,7 +263,7 @@ func TestPortInUse(t *testing.T) {
 		}
 	})
 	err = awaitReady(ctx, out, &config.Config{AdminSocket: a.root + "/data/quorate.sock"}, nil, 2*time.Minute, nil)
-	if result := startResult(err, false); result != exit(1) || context.Cause(ctx) != printed {
+	if result := startResult(err, false); !errors.Is(result, exit(1)) || context.Cause(ctx) != printed {
 		t.Errorf("start returns %v after %v, want exit status 1 and %q", result, err, taken)
 	}
 	a.want(0, taken, "bin/activemq", "status")
