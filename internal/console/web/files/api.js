@@ -15,6 +15,9 @@ const exact = (_, value, context) => (Number.isInteger(value) && !Number.isSafeI
 /** Escapes a part of a path. A browser would resolve the names . and .., so the API accepts them after queue:// or topic://. */
 const segment = (part, i, path) => encodeURIComponent(/^\.\.?$/.test(part) ? `${path[i - 1].slice(0, -1)}://${part}` : part);
 
+/** The status of a request that the master does not know. During an upgrade, the master is older than the pages of a slave. */
+export const needsUpgrade = 501;
+
 let halted = false;
 
 /** Makes all later requests wait forever. After a logout, a request would open the browser's login prompt. */
@@ -58,6 +61,7 @@ export async function ask(method, path, { query = {}, body, repeatable } = {}) {
   if (r.status === 502 || r.status === 504) lost(); // from a load balancer
   if (!r.ok && r.headers.get("Content-Type")?.startsWith("text/plain")) throw new Refused((await r.text().catch(lost)).trim() || `${r.status} ${r.statusText}`, r.status);
   const answer = r.status === 204 ? null : await r.text().then((text) => JSON.parse(text, exact)).catch(() => undefined);
+  if (r.status === 404 && answer?.error?.startsWith("no route for")) throw new Refused("This is not available until the master is upgraded.", needsUpgrade);
   if (!r.ok) throw new Refused(answer?.error ?? `${r.status} ${r.statusText}`, r.status, answer?.done);
   if (answer === undefined) lost();
   return answer;

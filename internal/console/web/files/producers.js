@@ -1,7 +1,7 @@
 // Who sends to a queue, and how fast.
 
 import { el } from "./dom.js";
-import { get } from "./api.js";
+import { get, needsUpgrade } from "./api.js";
 import { age, bytes, count } from "./format.js";
 import { table } from "./table.js";
 
@@ -32,13 +32,16 @@ export function producerSection(name) {
   const key = (/** @type {Producer} */ p) => JSON.stringify([p.connection, p.user, p.address, p.protocol, p.destination]);
   const producers = table(columns, { key, empty: "No client has sent to this queue recently." });
   const more = el("p", { class: "empty" });
+  const root = el("div", { class: "producers" }, el("h2", {}, "Producers"), producers.root, more);
 
   async function refresh() {
-    /** @type {{items: Producer[], total: number}} */
-    const page = await get(["queues", name, "producers"], { limit: shown });
+    /** @type {{items: Producer[], total: number} | null} */
+    const page = await get(["queues", name, "producers"], { limit: shown }).catch((e) => (e.status === needsUpgrade ? null : Promise.reject(e)));
+    root.hidden = !page;
+    if (!page) return;
     producers.fill(page.items);
     more.hidden = page.total <= shown;
     more.textContent = `These are the ${shown} fastest of ${count(page.total)} producers.`;
   }
-  return { root: el("div", { class: "producers" }, el("h2", {}, "Producers"), producers.root, more), refresh };
+  return { root, refresh };
 }
