@@ -169,30 +169,43 @@ func (q *diagnosis) isFull(c master.ConsumerStats) bool {
 	return c.Unread || c.Outstanding > 0 && (c.Outstanding >= c.Prefetch || uint64(c.Outstanding) >= q.d.Pending)
 }
 
-// checkHungConsumers reports consumers that hold messages, and have stopped reading or acknowledging.
+// checkHungConsumers reports consumers that hold messages, and have stopped reading or acknowledging. A consumer that has
+// only just received its messages gets no blame, because on a quiet queue it has had nothing to acknowledge.
 func (q *diagnosis) checkHungConsumers() {
-	var evidence, conns []string
+	var hung, starting []master.ConsumerStats
 	allFull := !slices.ContainsFunc(q.consumers, func(c master.ConsumerStats) bool { return !q.isFull(c) })
 	nothingMoves := allFull || uint64(q.d.InFlight) >= q.d.Pending
 	for _, c := range q.consumers {
 		heldLong := c.Outstanding > 0 && q.m.now().Sub(c.Oldest) >= stallTime
-		blocks := heldLong || nothingMoves && q.isFull(c)
-		if blocks && !q.works(c) {
-			evidence, conns = append(evidence, q.describeHung(c)), append(conns, c.Conn)
+		switch {
+		case q.works(c):
+		case heldLong, nothingMoves && c.Unread:
+			hung = append(hung, c)
+		case nothingMoves && q.isFull(c):
+			starting = append(starting, c)
 		}
 	}
-	if len(conns) == 0 {
-		return
+	if len(hung) > 0 {
+		q.reportHeld(hung, "hold messages without acknowledging them", "check why these clients do not acknowledge messages, or close their connections")
+	} else if len(starting) > 0 {
+		q.reportHeld(starting, "have just received their messages, and may still be processing them", "wait ten seconds before you suspect these clients")
 	}
-	text := "all consumers hold messages without acknowledging them"
-	if len(conns) < len(q.consumers) {
-		text = fmt.Sprintf("%d of %d consumers hold messages without acknowledging them", len(conns), len(q.consumers))
+}
+
+func (q *diagnosis) reportHeld(holders []master.ConsumerStats, state, remedy string) {
+	var evidence, conns []string
+	for _, c := range holders {
+		evidence, conns = append(evidence, q.describeHeld(c)), append(conns, c.Conn)
 	}
-	q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", evidence, "%s", text)
+	share := "all"
+	if len(holders) < len(q.consumers) {
+		share = fmt.Sprintf("%d of %d", len(holders), len(q.consumers))
+	}
+	q.addReason("held", remedy, evidence, "%s consumers %s", share, state)
 	q.setConnections(slices.Compact(conns))
 }
 
-func (q *diagnosis) describeHung(c master.ConsumerStats) string {
+func (q *diagnosis) describeHeld(c master.ConsumerStats) string {
 	last := "it has never acknowledged a message"
 	if !c.LastAck.IsZero() {
 		last = "its last acknowledgement was at " + c.LastAck.Format(time.RFC3339)

@@ -151,11 +151,13 @@ func TestWhyTellsWorkingFromHung(t *testing.T) {
 	hung := q.Connect("hung")
 	q.Subscribe(hung, broker.Spec{Prefetch: 1})
 	<-hung.Got
-	if r := awaitReason(t, m, "held"); len(r.Connections) != 1 || !strings.Contains(r.Evidence[0], "hung of q") {
-		t.Errorf("one of two consumers hangs: %+v", r)
+	if r := awaitReason(t, m, "held"); len(r.Connections) != 1 || !strings.Contains(r.Evidence[0], "hung of q") || !strings.Contains(r.Text, "may still be processing") {
+		t.Errorf("one of two consumers has just received its first message: %+v", r)
 	}
 	now = now.Add(time.Minute)
 	if r := awaitReason(t, m, "held"); len(r.Connections) != 2 || !strings.Contains(strings.Join(r.Evidence, " "), "its last acknowledgement was at") {
 		t.Errorf("both consumers hang: %+v", r)
+	} else if !strings.Contains(r.Text, "without acknowledging") {
+		t.Errorf("the hung consumers get no blame: %+v", r)
 	}
 }
