@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/lab/orders"
-	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // testContext returns a context with a deadline that only a hanging test reaches.
@@ -36,8 +35,6 @@ func eventually(ctx context.Context, t *testing.T, try func() error) {
 		}
 	}
 }
-
-func freeAddress() string { return fmt.Sprint("127.0.0.1:", must(proc.Ports(1))[0]) }
 
 // A shell runs scripts in a directory, with a minimal environment. Nodes of the lab binary get long
 // timeouts, so that a busy machine causes no election.

@@ -48,7 +48,7 @@ func TestDryRunKeepsTheRetainedMessage(t *testing.T) {
 	r.connect("").sendRetained("A", "1", 0)
 	review := Review{DryRun: true}
 	if err := r.b.DeleteTopic(WithReview(t.Context(), &review), "A"); !errors.Is(err, ErrDryRun) || review.Expected.Done != 1 || !review.Permanent {
-		t.Errorf("the dry run gives %+v, %v", review, err)
+		t.Errorf("the dry run gives %+v, %v", &review, err)
 	}
 	r.wantRetained(map[string]string{"A": "1"})
 	r.must(r.b.DeleteTopic(t.Context(), "A"))

@@ -339,7 +339,7 @@ func TestPreviewCountsWhatTheBinCannotKeep(t *testing.T) {
 			r.must(wait(t, sub.Close))
 			review := Review{DryRun: true, Force: true}
 			if err := r.b.DeleteDurable(WithReview(t.Context(), &review), "c", "s"); !errors.Is(err, ErrDryRun) || !review.Permanent || review.Expected.Done != 1 {
-				t.Errorf("got %v with %+v, want 1 destroyed message", err, review)
+				t.Errorf("got %v with %+v, want 1 destroyed message", err, &review)
 			}
 		})
 	}

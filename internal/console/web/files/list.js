@@ -10,7 +10,7 @@ const page = 50;
  * can be sent to a colleague.
  * @param {string[]} path of the view and of the API
  * @param {Object<string, string>} query
- * @param {{columns: any[], key: (item: any) => string, empty: string, title: string, actions?: Node[], sort?: string, more?: Object<string, any>, seen?: (items: any[]) => void}} options
+ * @param {{columns: import("./table.js").Column[], key: (item: any) => string, empty: string, title: string, actions?: Node[], sort?: string, more?: Object<string, any>, seen?: (items: any[]) => void}} options
  */
 export function list(path, query, { columns, key, empty, title, actions = [], sort = "", seen, more = {} }) {
   const state = { search: query.search ?? "", sort: query.sort ?? sort, offset: Number(query.offset ?? 0) };

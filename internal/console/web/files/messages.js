@@ -35,7 +35,7 @@ export function messages(path, query) {
     gone = lost && !ticked.size;
     meant.textContent = ticked.size ? `${count(ticked.size)} selected:` : gone ? "The selected messages are no longer available." : "All matching messages:";
   }
-  list.rows.root.addEventListener("ticked", (e) => describe(e.detail.gone));
+  list.rows.root.addEventListener("ticked", (e) => describe(/** @type {CustomEvent<{gone: boolean}>} */ (e).detail.gone));
   describe(false);
 
   /** @param {import("./bulk.js").Operation} operation */
@@ -50,6 +50,7 @@ export function messages(path, query) {
     return outcome;
   });
 
+  /** @param {{deadLetters: boolean}} queue */
   function refresh(queue) {
     retry.hidden = !queue.deadLetters;
     return list.refresh();

@@ -23,7 +23,7 @@ function messageOf({ text, properties: lines, correlationId, priority, delay }) 
   if (wrong) throw new Invalid("properties", `"${wrong}" does not have the form name=value`);
   if (Number(delay) < 0) throw new Invalid("delay", "The delay must not be negative");
   const properties = Object.fromEntries(filled.map(parseProperty));
-  if (Number(delay)) properties.AMQ_SCHEDULED_DELAY = { long: String(delay * 1000) };
+  if (Number(delay)) properties.AMQ_SCHEDULED_DELAY = { long: String(Math.round(Number(delay) * 1000)) };
   return { text, correlationId, priority: priority === "" ? undefined : Number(priority), properties };
 }
 
