@@ -184,6 +184,9 @@ func TestMistyped(t *testing.T) {
 		if out, errs, code := quorate(t, strings.Fields(line)...); code != 2 || !strings.Contains(errs, want) || out != "" {
 			t.Errorf("%s: code %d, %s%s", line, code, out, errs)
 		}
+		if out, errs, code := quorate(t, append(strings.Fields(line), "--json")...); code != 2 || !strings.Contains(out, want) {
+			t.Errorf("%s --json: code %d, %s%s", line, code, out, errs)
+		}
 	}
 }
 

@@ -78,12 +78,13 @@ func withoutJSON(c *cobra.Command, reason string) *cobra.Command {
 // addJSONFlag gives all commands the flag --json.
 func addJSONFlag(root *cobra.Command) {
 	asJSON := root.PersistentFlags().Bool("json", false, "print the result or the error as JSON, and all other text to standard error")
-	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+	root.PersistentPreRunE = func(c *cobra.Command, args []string) error {
 		o := outputOf(c.Context())
 		if o.json, o.began = *asJSON, true; !o.json {
 			return nil
 		}
-		if reason := c.Annotations[textOnly]; reason != "" {
+		isMistyped := c.HasSubCommands() && len(args) > 0 // the group reports that itself
+		if reason := c.Annotations[textOnly]; reason != "" && !isMistyped {
 			return usagef("%s has no JSON output: %s", c.CommandPath(), reason)
 		}
 		c.SetOut(c.ErrOrStderr())
