@@ -73,9 +73,10 @@ func silentSuite(t *testing.T) time.Duration {
 	return d
 }
 
-// startSpringBoot starts streams in a Spring Boot application, which has the manual's URL and no option.
+// startSpringBoot starts streams in a Spring Boot application, which has the manual's settings.
 func (m *matrix) startSpringBoot(ctx context.Context, pace time.Duration, names ...string) {
-	url := "failover:(tcp://" + strings.Join(m.OpenWire(), ",tcp://") + ")"
+	url := "failover:(tcp://" + strings.Join(m.OpenWire(), ",tcp://") + ")?nested.connectionTimeout=2000&nested.soTimeout=2000" +
+		"&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
 	app := jmsProgram(ctx, jmsClient(m.t, "6.4.1", "boot"), append([]string{"BootStreams", url}, names...)...)
 	app.Env = append(os.Environ(), fmt.Sprint("PACE_MS=", pace.Milliseconds()))
 	m.streams.start(app, names...)
@@ -86,6 +87,7 @@ func TestSilentMasterAndSpringBoot(t *testing.T) {
 	ctx, net := timeout(t, time.Duration(5+rounds(10))*time.Minute), hosts.New(t, 3)
 	m := startMatrix(ctx, t, false, net.Hosts)
 	m.startSpringBoot(ctx, 100*time.Millisecond, "boot")
+	m.delays["boot"] += 5 * time.Second // after a failed commit, a listener opens a new connection, perhaps to the silent node
 	m.silenceMasters(ctx, net, rounds(10))
 	m.streams.finish(ctx)
 }

@@ -127,7 +127,8 @@ A Spring Boot application needs spring-boot-starter-activemq, org.messaginghub:p
      %s
 They are in %s, together with the password. Start the application with:
      java %s %s -jar application.jar
-Other clients use the same URL or hosts and the same login, and trust %s.
+If it has listeners, also add the bean that keeps them out of the pool: see "Spring Boot" in docs/clients.md.
+Other clients use the same hosts and the same login, and trust %s.
 
 Keep %s safe, and off the nodes. The certificate expires on %s, and quorate renew needs that key.
 `, subject, n.Dir, strings.Join(copies, "\n     "), setup.NodeDir, shellPath(n.AdminFile), n.Consoles[0], setup.AdminUser, n.AdminFile,

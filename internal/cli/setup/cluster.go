@@ -109,9 +109,13 @@ func (c *Cluster) ConsoleURLs() []string {
 	return strings.Split(c.addresses("https://", consolePort), ",")
 }
 
+// javaTimeouts make ActiveMQ's Java client leave a silent node while it connects. Only soTimeout ends a TLS handshake.
+// The client also waits that long when it closes a silent TLS connection, so a longer one slows each failover.
+const javaTimeouts = "nested.connectionTimeout=2000&nested.soTimeout=2000&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
+
 // SpringSettings returns the lines of SpringFile, except for the password.
 func (c *Cluster) SpringSettings() []string {
-	return []string{"spring.activemq.broker-url=" + c.ClientURL(), "spring.activemq.user=" + AppUser,
+	return []string{"spring.activemq.broker-url=" + c.ClientURL() + "?" + javaTimeouts, "spring.activemq.user=" + AppUser,
 		"spring.activemq.pool.enabled=true", "spring.jms.listener.session.transacted=true"}
 }
 

@@ -1,3 +1,4 @@
+import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
 import jakarta.jms.TextMessage;
 import java.io.IOException;
@@ -10,15 +11,18 @@ import org.apache.activemq.transport.DefaultTransportListener;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.activemq.autoconfigure.ActiveMQConnectionFactoryCustomizer;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.jms.ConnectionFactoryUnwrapper;
+import org.springframework.boot.jms.autoconfigure.DefaultJmsListenerContainerFactoryConfigurer;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jms.JmsException;
 import org.springframework.jms.annotation.JmsListenerConfigurer;
+import org.springframework.jms.config.DefaultJmsListenerContainerFactory;
 import org.springframework.jms.config.SimpleJmsListenerEndpoint;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.jms.support.JmsUtils;
 
 /**
- * Runs streams in a Spring Boot application with pooled connections and transacted listeners. A listener passes each
+ * Runs streams in a Spring Boot application with pooled senders and transacted listeners. A listener passes each
  * message on to a second queue, whose listener reports it. See ../README.md for the output.
  */
 @EnableAutoConfiguration
@@ -73,7 +77,16 @@ public class BootStreams {
     }
 
     @Bean
-    JmsListenerConfigurer listeners(JmsTemplate template) {
+    DefaultJmsListenerContainerFactory jmsListenerContainerFactory(
+            DefaultJmsListenerContainerFactoryConfigurer configurer, ConnectionFactory pool) {
+        var factory = new DefaultJmsListenerContainerFactory();
+        configurer.configure(factory, ConnectionFactoryUnwrapper.unwrap(pool));
+        return factory;
+    }
+
+    @Bean
+    JmsListenerConfigurer listeners(ConnectionFactory pool) {
+        var template = new JmsTemplate(ConnectionFactoryUnwrapper.unwrap(pool)); // joins a listener's transaction
         return registrar -> names.forEach(name -> {
             registrar.registerEndpoint(listener(name + ".in", body -> template.convertAndSend(name + ".out", body)));
             registrar.registerEndpoint(listener(name + ".out", body -> {
