@@ -31,7 +31,7 @@ public record JmsStreams(String name, boolean spring, boolean topic) implements 
             // example: ActiveMQ's Java client and Spring
             // urls is "tcp://node1:61616,tcp://node2:61616,tcp://node3:61616"
             var factory = new ActiveMQConnectionFactory("failover:(" + urls + ")?maxReconnectDelay=1000"
-                + "&nested.connectionTimeout=2000&nested.wireFormat.maxInactivityDurationInitalDelay=2000");
+                + "&nested.connectionTimeout=2000&nested.soTimeout=2000&nested.wireFormat.maxInactivityDurationInitalDelay=2000");
             // end of example
             return factory;
         }
