@@ -20,7 +20,7 @@ import (
 const replayHelp = `
 
 The messages keep their order, ids, properties and bodies. They get the property QuorateReplay, and
-never expire. The command first counts them, and sends nothing if the history has a gap in the period.
+lose their expiry. The command first counts them, and sends nothing if the history has a gap in the period.
 
 A replay continues after a failover. If the command is interrupted, repeat it: the cluster remembers
 the period and the progress, and sends no message twice. After a replay has finished, the same

@@ -101,7 +101,8 @@ it has received, and starts serving clients. Data that it has not received is no
 new cluster; 'quorate cluster status' shows an upper bound for that data. Nodes of the primary
 site cannot join the new cluster.
 
-The command refuses to run while the primary site is serving. Stop its nodes first.
+Stop the nodes of the primary site first. The command refuses to run if it finds that site serving,
+but it cannot tell an unreachable site from a stopped one.
 Without --force, it reads the whole store, and also refuses if a file is damaged.`,
 		Args: cobra.NoArgs,
 	}

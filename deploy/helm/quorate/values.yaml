@@ -68,7 +68,7 @@ service:
 # Time allowed for a node to transfer leadership, move its clients and stop.
 terminationGracePeriodSeconds: 60
 
-# helm upgrade refuses to begin while a pod is down. Admission policies hold back every other rolling update too. They need
+# helm upgrade refuses to restart a second pod while one is down. Admission policies hold back other rolling updates too. They need
 # Kubernetes 1.30, and the right to create a ValidatingAdmissionPolicy, which has no namespace. See docs/reference/containers.md.
 admissionPolicy: false
 

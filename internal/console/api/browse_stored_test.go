@@ -117,6 +117,7 @@ func TestMistakenNames(t *testing.T) {
 	u := newUser(t)
 	u.Send(t, "orders", "1")
 	u.want(400, "POST", "/queues/orders/move", `{"all":true,"to":"queue://orders.>"}`)
+	u.want(400, "POST", "/queues/orders/copy", `{"all":true,"to":"topic://prices.*"}`)
 	u.want(400, "POST", "/queues/orders/copy", `{"all":true,"to":"/queue/orders"}`)
 	u.want(400, "POST", "/subscriptions", `{"client":"c","name":" ","topic":"t"}`)
 	u.want(400, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"queue://orders"}`)

@@ -41,15 +41,15 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, m
 	return Change(done), err
 }
 
-// checkNoPattern refuses a target with wildcards, unless a queue has that name. The messages would not go to the
-// matching queues, as the user expects, but create a queue that is named like the pattern.
+// checkNoPattern refuses a target with wildcards, unless a destination has that name. The messages would not go to the
+// matching destinations, as the user expects, but create one that is named like the pattern.
 func (c *call) checkNoPattern(to message.Destination) error {
 	b, err := c.broker()
-	if err != nil || to.Kind != message.Queue || !wildcard.IsPattern(to.Name) {
+	if err != nil || !wildcard.IsPattern(to.Name) {
 		return err
 	}
 	if _, exists := b.Destination(to); !exists {
-		return fmt.Errorf("%w: %s has a wildcard: name one queue", model.ErrBad, to)
+		return fmt.Errorf("%w: %s has a wildcard: name one queue or topic", model.ErrBad, to)
 	}
 	return nil
 }
