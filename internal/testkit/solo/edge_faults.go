@@ -61,11 +61,11 @@ func (n *Node) Held() int {
 }
 
 // CommitMarks applies the held proposals up to the marks that the first delivery of a queue needs. It reports
-// whether it has found them. It takes any batch of format level 8 for marks.
+// whether it has found them.
 func (n *Node) CommitMarks() bool {
-	const versionAt, marksVersion = 1, 8
+	const firstOpAt, opMark = 3, 38 // in a batch of fewer than 128 operations
 	n.mu.Lock()
-	i := slices.IndexFunc(n.mu.waiting, func(p proposal) bool { return p.batch[versionAt] == marksVersion })
+	i := slices.IndexFunc(n.mu.waiting, func(p proposal) bool { return len(p.batch) > firstOpAt && p.batch[firstOpAt] == opMark })
 	n.mu.Unlock()
 	n.CommitHeld(i + 1)
 	return i >= 0
