@@ -62,10 +62,10 @@ type exportPage struct {
 
 // export prints the items of a route that returns api.Messages, one page at a time. most is a limit, or 0.
 func (s *sockets) export(c *cobra.Command, path []string, query url.Values, most int) error {
+	out, exported := bufio.NewWriterSize(streamOf(c), 64<<10), 0
 	if err := s.reachable(c.Context()); err != nil {
 		return err
 	}
-	out, exported := bufio.NewWriterSize(streamOf(c), 64<<10), 0
 	var omitted api.Messages
 	query.Set("whole", "true")
 	for more := true; more; {

@@ -170,11 +170,11 @@ func storeDumpCommand() *cobra.Command {
 	index := c.Flags().Bool("index", false, "print the index instead of the log")
 	data := c.Flags().Int("data", 0, "number of data bytes to print for each entry")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		out := streamOf(c)
 		release, err := recovery.Lock(recovery.Disk, args[0])
 		if err != nil {
 			return err
 		}
-		out := streamOf(c)
 		if wantsJSON(c.Context()) {
 			out = &dumpEncoder{out: out}
 		}
