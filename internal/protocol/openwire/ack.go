@@ -41,8 +41,8 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 			c.answer(r, l.dropWork(a.TransactionID, err, isNew))
 			return
 		}
-		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && c.reconnected && result == broker.Consumed {
-			c.xaReplay.noteLocalAck(id, k)
+		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && k != nil && c.reconnected && result == broker.Consumed {
+			c.xaReplay.noteLocalAck(id, &k.id)
 		}
 	}
 	if repeats && tx != nil {

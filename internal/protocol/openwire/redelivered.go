@@ -253,7 +253,10 @@ func (k *consumer) acknowledgesLazily(a *wire.MessageAck) bool {
 
 // pooled reports whether an application server distributes the consumer's messages to several
 // concurrent sessions. Progress in one of these sessions says nothing about the others.
-func (k *consumer) pooled() bool { return k.id.SessionID == -1 }
+func (k *consumer) pooled() bool { return k.id.SessionID == pooledSession }
+
+// pooledSession is the session number of connection consumers. Any session may process their messages.
+const pooledSession = -1
 
 // ackOldCopy handles the acknowledgement of a message that was delivered on an earlier connection.
 // If the client has already rejected the new copy, that copy is consumed. Otherwise the

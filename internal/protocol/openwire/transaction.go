@@ -1,9 +1,6 @@
 package openwire
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
@@ -91,11 +88,7 @@ func (c *connection) mayHaveLostAcks(l *sessionQueue, id *wire.LocalTransactionI
 	if !replayed || c.out.outgoing.quorateClient {
 		return false
 	}
-	consumers := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: l.number})
-	pooled := slices.ContainsFunc(c.consumersOf(nil), func(k *consumer) bool { // any session may have their messages
-		return k.pooled() && !strings.HasPrefix(k.from.Name, "ActiveMQ.Advisory.") // the client's own advisory consumer has that session too
-	})
-	return l.txs[*id] == nil || pooled && len(acked) == 0 || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser && !acked[k] })
+	return l.txs[*id] == nil || c.xaReplay.lacksAck(l.number, acked)
 }
 
 // transaction returns the transaction that a command belongs to. It begins the transaction if

@@ -313,3 +313,57 @@ func testRefusedReplay(t *testing.T, stall time.Duration) {
 		p.mustSucceed(commit)
 	})
 }
+
+// A replayed transaction has lost its acknowledgement, even if its consumer is gone by the time of the commit.
+func TestReplayWithoutItsConsumer(t *testing.T) {
+	for name, session := range map[string]int64{"session": 1, "connection consumer": -1} {
+		id := &wire.ConsumerID{ConnectionID: "c", SessionID: session, Value: 1}
+		// replay returns the commit, and a function that releases the send which blocks the session.
+		replay := func(t *testing.T, selector string) (p *peer, commit wire.Command, release func()) {
+			n, address := serve(t, master.Config{}, Options{})
+			login(t, address, "d").send("q", "input")
+			p = login(t, address, "c", failover(true))
+			p.request(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Selector: selector})
+			p.finish(1, wire.Begin)
+			n.Hold(true, false)
+			m := p.message("new", "result")
+			m.TransactionID = p.transaction(1)
+			p.write(m)
+			p.skipCommand()
+			return p, &wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase}, func() { n.Hold(false, false) }
+		}
+		solo.Run(t, name+"/logout overtakes the commit", func(t *testing.T) {
+			p, commit, release := replay(t, "")
+			*commit.Header() = wire.Head{CommandID: p.command + 1, ResponseRequired: true}
+			p.write(commit, p.removeInfo(), &wire.KeepAliveInfo{ResponseRequired: true})
+			p.expect(wire.TypeKeepAliveInfo)
+			release()
+			p.expect(wire.TypeExceptionResponse)
+		})
+		solo.Run(t, name+"/refused", func(t *testing.T) {
+			p, commit, release := replay(t, "not a selector (")
+			release()
+			p.mustFail(commit)
+		})
+		solo.Run(t, name+"/closed by another thread", func(t *testing.T) {
+			p, commit, release := replay(t, "")
+			release()
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: id})
+			p.mustFail(commit)
+		})
+	}
+}
+
+// A consumer that is created after the replay has no acknowledgement to lose.
+func TestReplayBeforeNewConsumer(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, _ := reconnected(t, "1")
+		p.finish(1, wire.Begin)
+		m := p.message("requests", "2")
+		m.TransactionID = p.transaction(1)
+		p.mustSucceed(m)
+		p.skipCommand()
+		p.consume("replies", 1, 10)
+		p.finish(1, wire.CommitOnePhase)
+	})
+}

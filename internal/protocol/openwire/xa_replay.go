@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -62,15 +63,19 @@ type xaReplay struct {
 	holding       *time.Timer                             // calls release at the end of the window; nil unless responses are held
 	held          []func()                                // the held responses, oldest first
 	local         map[wire.LocalTransactionID]replayedLocal
+	receivers     map[receiver]bool             // see addReceiver
 	resendEnd     time.Time                     // the end of stallLimit
 	begun         map[wire.XATransactionID]bool // the open branches that this connection has begun until resendEnd
 }
 
 // A replayedLocal is a local transaction that may have been replayed.
 type replayedLocal struct {
-	gaps  int64              // xaReplay.gaps at its Begin
-	acked map[*consumer]bool // the consumers that have acknowledged in it; nil if it began after stallLimit
+	gaps  int64             // xaReplay.gaps at its Begin
+	acked map[receiver]bool // the consumers that have acknowledged in it; nil if it began after stallLimit
 }
+
+// A receiver identifies a consumer within its connection.
+type receiver struct{ session, number int64 }
 
 type replayedBranch struct {
 	begins   int  // the Begin commands that are not handled yet
@@ -85,7 +90,7 @@ func (s *xaReplay) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replayed, s.anyReplayed, s.local, s.failedPrepare = nil, false, nil, wire.XATransactionID{}
-	s.resendEnd, s.begun = time.Time{}, nil
+	s.resendEnd, s.begun, s.receivers = time.Time{}, nil, nil
 }
 
 // start expects a replay after a login. Only the reading goroutine calls it.
@@ -146,6 +151,7 @@ func (s *xaReplay) note(d wire.Data) {
 	}
 	if info, ok := d.(*wire.ConsumerInfo); ok && s.restoresObjects() {
 		s.consumers.Store(info, s.left > 0)
+		s.addReceiver(info)
 	}
 	if s.active.Store(s.left > 0); s.left == 0 {
 		s.noteStalled(d)
@@ -166,7 +172,7 @@ func (s *xaReplay) note(d wire.Data) {
 	defer s.mu.Unlock()
 	switch id := t.TransactionID.(type) {
 	case *wire.LocalTransactionID:
-		s.addLocal(id, map[*consumer]bool{})
+		s.addLocal(id, map[receiver]bool{})
 	case *wire.XATransactionID:
 		s.anyReplayed = true
 		s.addBegin(id, false)
@@ -196,9 +202,9 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 		defer s.mu.Unlock()
 		switch id := t.TransactionID.(type) {
 		case *wire.LocalTransactionID:
-			var acked map[*consumer]bool
+			var acked map[receiver]bool
 			if !time.Now().After(s.stallEnd) {
-				acked = map[*consumer]bool{}
+				acked = map[receiver]bool{}
 			}
 			s.addLocal(id, acked)
 		case *wire.XATransactionID:
@@ -209,8 +215,40 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 	}
 }
 
+// addReceiver records a restored consumer, which may have received messages for a replayed transaction. The record
+// outlasts the consumer, because a refusal, a logout or a disconnect can end the consumer before the commit is handled.
+func (s *xaReplay) addReceiver(info *wire.ConsumerInfo) {
+	id := info.ConsumerID
+	if id == nil || info.Destination == nil || info.Browser {
+		return
+	}
+	if id.SessionID == pooledSession && strings.HasPrefix(info.Destination.Name, "ActiveMQ.Advisory.") {
+		return // the client's own advisory consumer
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.receivers == nil {
+		s.receivers = make(map[receiver]bool)
+	}
+	if len(s.receivers) < maxTracked {
+		s.receivers[receiver{id.SessionID, id.Value}] = true
+	}
+}
+
+// lacksAck reports whether a restored consumer that may work in a transaction of the session is missing from acked.
+func (s *xaReplay) lacksAck(session int64, acked map[receiver]bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for r := range s.receivers {
+		if r.session == session && !acked[r] || r.session == pooledSession && len(acked) == 0 {
+			return true
+		}
+	}
+	return len(s.receivers) == maxTracked // the record is incomplete
+}
+
 // addLocal records the Begin of a local transaction. mu is held.
-func (s *xaReplay) addLocal(id *wire.LocalTransactionID, acked map[*consumer]bool) {
+func (s *xaReplay) addLocal(id *wire.LocalTransactionID, acked map[receiver]bool) {
 	if s.local == nil {
 		s.local = make(map[wire.LocalTransactionID]replayedLocal)
 	}
@@ -347,11 +385,11 @@ func (s *xaReplay) takeBegin(id *wire.XATransactionID) bool {
 }
 
 // noteLocalAck records that a consumer has acknowledged in a local transaction on this connection.
-func (s *xaReplay) noteLocalAck(id *wire.LocalTransactionID, k *consumer) {
+func (s *xaReplay) noteLocalAck(id *wire.LocalTransactionID, by *wire.ConsumerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if acked := s.local[*id].acked; acked != nil {
-		acked[k] = true
+		acked[receiver{by.SessionID, by.Value}] = true
 	}
 }
 
@@ -368,7 +406,7 @@ func (s *xaReplay) hasLocal(tx wire.TransactionID) bool {
 
 // takeLocal reports whether a local transaction may lack commands after a replay, and removes it from the set. acked has
 // the consumers that have acknowledged in it since. A replayed command keeps its ID, so a lost one leaves a gap.
-func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) (acked map[*consumer]bool, replayed bool) {
+func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) (acked map[receiver]bool, replayed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tx := s.local[*id]
