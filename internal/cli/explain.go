@@ -88,14 +88,18 @@ func explain(ctx context.Context, s *settings, nodes *sockets, d message.Destina
 		}
 		return explainAt(ctx, running, d)
 	}
+	if s.file == "" && os.Getenv(config.FileVariable) == "" && !s.configures() {
+		place, err := s.locate(nil) // the running node may have another file than the installation
+		if err != nil {
+			return x, nil, err
+		}
+		if x, reasons, err = explainAt(ctx, console.NewClient(place.AdminSocket), d); !errors.Is(err, console.ErrNotRunning) {
+			return x, reasons, err
+		}
+	}
 	cfg, report, err := s.load(nil)
 	if err != nil {
 		return x, nil, err
-	}
-	if s.file == "" && os.Getenv(config.FileVariable) == "" && !s.configures() {
-		if x, reasons, err = explainAt(ctx, console.NewClient(cfg.AdminSocket), d); !errors.Is(err, console.ErrNotRunning) {
-			return x, reasons, err
-		}
 	}
 	x, err = node.Explain(cfg, report, d)
 	return x, nil, err

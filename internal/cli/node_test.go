@@ -214,6 +214,23 @@ func TestExplainQueriesRunningNode(t *testing.T) {
 	}
 }
 
+// The installation's own file does not matter if the node of the data directory answers.
+func TestExplainIgnoresTheFileOfAnotherNode(t *testing.T) {
+	dir, _ := serve(t, console.Status{})
+	conf := t.TempDir()
+	const refused = `<broker xmlns="http://activemq.apache.org/schema/core"><persistenceAdapter><jdbcPersistenceAdapter/></persistenceAdapter></broker>`
+	if err := os.WriteFile(filepath.Join(conf, "activemq.xml"), []byte(refused), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("ACTIVEMQ_CONF", conf)
+	if stdout, stderr, code := quorate(t, "explain", "queue", "q", "--data", dir); code != 0 || !strings.Contains(stdout, "of the node") {
+		t.Errorf("exit code %d, %s%s", code, stdout, stderr)
+	}
+	if stdout, _, code := quorate(t, "explain", "queue", "q", "--data", t.TempDir()); code == 0 {
+		t.Errorf("without a running node, the refused file is accepted: %s", stdout)
+	}
+}
+
 // A node that is not a member forwards nothing, so the error names the master.
 func TestQueueCommandsNeedTheMaster(t *testing.T) {
 	dir, _ := serve(t, console.Status{Role: console.Slave, Master: "node2:61619"})
