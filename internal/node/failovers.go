@@ -63,7 +63,8 @@ func (n *Node) recordFailover(st *replica.Status) (downtime time.Duration, chang
 	n.replica.Depart(time.Now(), "") // a transfer may have failed in this term
 	earlier, predecessors := n.failovers(), n.replica.Predecessors()
 	firstMaster := n.store.PreviousTermIndex() == 0
-	if firstMaster || n.cfg.Store.Election == config.Alone || len(earlier) > 0 && earlier[0].Term == st.Term {
+	alreadyRecorded := len(earlier) > 0 && earlier[0].Term == st.Term
+	if firstMaster || alreadyRecorded || n.cfg.Store.Election == config.Alone {
 		return 0, false
 	}
 	f := console.Failover{At: n.env.Now().UTC().Truncate(time.Millisecond), Term: st.Term, Master: st.Seat, Cause: console.CauseRestart}

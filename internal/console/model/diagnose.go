@@ -166,7 +166,8 @@ func (q *diagnosis) works(c master.ConsumerStats) bool { return q.m.now().Sub(c.
 
 // isFull reports whether a consumer can receive no further message before it acknowledges one.
 func (q *diagnosis) isFull(c master.ConsumerStats) bool {
-	return c.Unread || c.Outstanding > 0 && (c.Outstanding >= c.Prefetch || uint64(c.Outstanding) >= q.d.Pending)
+	atPrefetch, holdsAll := c.Outstanding >= c.Prefetch, uint64(c.Outstanding) >= q.d.Pending
+	return c.Unread || c.Outstanding > 0 && (atPrefetch || holdsAll)
 }
 
 // checkHungConsumers reports consumers that hold messages, and have stopped reading or acknowledging. A consumer that has

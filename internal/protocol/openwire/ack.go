@@ -41,7 +41,8 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 			c.answer(r, l.dropWork(a.TransactionID, err, isNew))
 			return
 		}
-		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && k != nil && c.reconnected && result == broker.Consumed {
+		consumesAfterReconnect := k != nil && c.reconnected && result == broker.Consumed
+		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && consumesAfterReconnect {
 			c.xaReplay.noteLocalAck(id, &k.id)
 		}
 	}

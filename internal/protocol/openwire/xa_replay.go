@@ -240,7 +240,9 @@ func (s *xaReplay) lacksAck(session int64, acked map[receiver]bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for r := range s.receivers {
-		if r.session == session && !acked[r] || r.session == pooledSession && len(acked) == 0 {
+		ownIsMissing := r.session == session && !acked[r]
+		pooledMayBeMissing := r.session == pooledSession && len(acked) == 0
+		if ownIsMissing || pooledMayBeMissing {
 			return true
 		}
 	}
