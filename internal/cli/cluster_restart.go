@@ -224,7 +224,7 @@ func (r *rollingRestart) restart(ctx context.Context, v *clusterView, member str
 		return restartedNode{}, t.blame(err)
 	}
 	r.say("restarting %s", member)
-	if before.Edge == console.EdgeAccepting && len(v.Members) > 1 { // the stop would drain too, but nobody could ask for its loss
+	if before.Edge == console.EdgeAccepting && len(v.Members) > 1 { // a stop drains too, but cannot report discarded messages to this command
 		if _, err := (&drainResult{change: change{Node: member}}).drain(ctx, t.via, &before); err != nil {
 			r.warn(err.Error())
 		}

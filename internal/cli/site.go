@@ -229,7 +229,7 @@ type formerStore struct {
 	Store    string `json:"store"`
 	OldStore string `json:"oldStore,omitempty"` // where its contents were moved
 
-	// These fields are missing if it is unknown what the primary site lacks.
+	// These fields are missing if the command cannot determine the unreplicated messages.
 	Unreplicated map[string]int `json:"unreplicated,omitzero"` // pending messages by destination
 	After        string         `json:"after,omitempty"`       // the value for "store salvage --after"
 }

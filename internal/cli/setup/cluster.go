@@ -188,7 +188,7 @@ func (c *Cluster) generate(dir string, now time.Time) (files []file, expiry time
 	if err != nil {
 		return nil, expiry, err
 	}
-	// The store has no secret. Without a password, Java loads it whatever password an application passes.
+	// The store has no secret. It has no password either, so Java accepts any password for it.
 	trustStore, storeErr := pkcs12.Passwordless.EncodeTrustStoreEntries([]pkcs12.TrustStoreEntry{{Cert: ca.cert, FriendlyName: c.Name}}, "")
 	admin, adminErr := newLogin(AdminUser)
 	app, appErr := newLogin(AppUser)

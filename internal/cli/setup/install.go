@@ -29,7 +29,7 @@ type Installed struct {
 	Kept     []string `json:"kept"` // they differ, but were not to be replaced
 }
 
-// packagedConfig is the SHA-256 hash of the activemq.xml that the package installs. Nobody has edited a file with this hash.
+// packagedConfig is the SHA-256 hash of the activemq.xml that the package installs. Such a file is unedited, so Install replaces it.
 const packagedConfig = "57d2b31d22d0275f11ed249c38ab6206488ed05714f2c8eb2d8e51e8b1279f1e"
 
 // Install copies the files of from, a copy of NodeDir, to the target. It changes only those existing files that replace

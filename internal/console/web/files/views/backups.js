@@ -38,9 +38,9 @@ async function askMembers() {
   /** @type {{seat: string, up: boolean, vacant?: boolean}[]} */
   const members = (await clusterStatus()).members ?? [];
   if (members.length < 2) return { answers: [await get(["backups"])], silent: [] };
-  const seats = members.filter((m) => !m.vacant);
-  const all = await Promise.all(seats.map((m) => (m.up ? get(["backups"], { on: m.seat }).catch(() => undefined) : undefined)));
-  return { answers: all.filter(Boolean), silent: seats.filter((_, i) => !all[i]).map((m) => m.seat) };
+  const joined = members.filter((m) => !m.vacant);
+  const all = await Promise.all(joined.map((m) => (m.up ? get(["backups"], { on: m.seat }).catch(() => undefined) : undefined)));
+  return { answers: all.filter(Boolean), silent: joined.filter((_, i) => !all[i]).map((m) => m.seat) };
 }
 
 /** @param {Activity[]} answers */
