@@ -17,7 +17,7 @@ cd "$(dirname "$0")/.."
 #   realtime    holds all other packages, and runs with the race detector
 table='
 simulation  test/sim/...
-sequential  internal/migrate internal/config/... internal/broker/queue internal/cluster/recovery internal/console/history
+sequential  internal/migrate internal/config/... internal/broker/queue internal/cluster/recovery internal/console/charts
 sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire internal/codec/payload internal/codec/stomp
 sequential  internal/console/messagejson
 sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping internal/security/keystore

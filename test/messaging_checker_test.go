@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -14,16 +14,16 @@ import (
 // the broker makes of a sent body is a message of its own. The rule itself checks that no message is
 // missing.
 type deliveryChecker struct {
-	history *history.History
+	history *checker.History
 
 	mu     sync.Mutex
 	bodies map[string]bool              // bodies that were, or may have been, sent
-	latest map[string]*history.Delivery // by place and message id
+	latest map[string]*checker.Delivery // by place and message id
 	copies int
 }
 
 func newDeliveryChecker() *deliveryChecker {
-	return &deliveryChecker{history: history.Under(history.Rules{Lossy: true}), bodies: map[string]bool{}, latest: map[string]*history.Delivery{}}
+	return &deliveryChecker{history: checker.Under(checker.Rules{Lossy: true}), bodies: map[string]bool{}, latest: map[string]*checker.Delivery{}}
 }
 
 // sent records bodies that may be delivered from now on.
@@ -43,7 +43,7 @@ func (l *deliveryChecker) received(place string, f *wire.Frame) {
 	id := place + " " + f.Headers["message-id"]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	key := history.Key{Producer: fmt.Sprintf("%.60q", f.Body)}
+	key := checker.Key{Producer: fmt.Sprintf("%.60q", f.Body)}
 	switch earlier := l.latest[id]; {
 	case !l.bodies[string(f.Body)]:
 	case earlier != nil:
@@ -53,7 +53,7 @@ func (l *deliveryChecker) received(place string, f *wire.Frame) {
 		key.Seq = l.copies
 		l.history.Sent(key)
 	}
-	l.latest[id] = l.history.Received(history.Delivery{Key: key, Queue: place, Redelivered: f.Headers["redelivered"] == "true"})
+	l.latest[id] = l.history.Received(checker.Delivery{Key: key, Queue: place, Redelivered: f.Headers["redelivered"] == "true"})
 }
 
 // acked records a confirmed acknowledgement.
@@ -70,7 +70,7 @@ func (l *deliveryChecker) acked(place string, f *wire.Frame) {
 func (l *deliveryChecker) forget(place string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.latest, func(id string, _ *history.Delivery) bool { return strings.HasPrefix(id, place+" ") })
+	maps.DeleteFunc(l.latest, func(id string, _ *checker.Delivery) bool { return strings.HasPrefix(id, place+" ") })
 }
 
 // result returns the violations found so far.

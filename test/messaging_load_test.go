@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
@@ -48,14 +48,14 @@ func TestMessagingUnderLoad(t *testing.T) {
 	}
 	begin("groups", true, func(p *load.Plan) {
 		p.Producers, p.Consumers, p.Hasty = 4, 3, 100
-		p.Headers = func(k history.Key) []string { return []string{"JMSXGroupID", k.Producer} }
+		p.Headers = func(k checker.Key) []string { return []string{"JMSXGroupID", k.Producer} }
 	})
 	begin("exclusive", true, func(p *load.Plan) {
 		p.Consumers, p.Hasty = 3, 100
 		p.Subscribe = func(int) []string { return []string{"activemq.exclusive", "true"} }
 	})
 	begin("selectors", true, func(p *load.Plan) {
-		p.Headers = func(k history.Key) []string { return []string{"from", k.Producer} }
+		p.Headers = func(k checker.Key) []string { return []string{"from", k.Producer} }
 		p.Subscribe = func(i int) []string { return []string{"selector", fmt.Sprintf("from = 'p%d'", i)} }
 	})
 	begin("wildcards", true, func(p *load.Plan) {
@@ -66,7 +66,7 @@ func TestMessagingUnderLoad(t *testing.T) {
 		p.Queues, p.From, p.Consumers = []string{"/topic/VirtualTopic.Load"}, []string{virtualQueue}, 1
 	})
 	begin("delayed", false, func(p *load.Plan) {
-		p.Headers = func(k history.Key) []string { return delayHeaders(time.Duration(k.Seq%10) * 100 * time.Millisecond) }
+		p.Headers = func(k checker.Key) []string { return delayHeaders(time.Duration(k.Seq%10) * 100 * time.Millisecond) }
 	})
 	begin("durable", true, func(p *load.Plan) {
 		p.Queues, p.Consumers = []string{"/topic/load.durable"}, 1
@@ -75,7 +75,7 @@ func TestMessagingUnderLoad(t *testing.T) {
 	})
 	begin("transactions", false, func(p *load.Plan) {
 		p.Queues, p.Tx = []string{"/queue/priority.load"}, 5
-		p.Headers = func(k history.Key) []string { return []string{"priority", fmt.Sprint(k.Seq % 10)} }
+		p.Headers = func(k checker.Key) []string { return []string{"priority", fmt.Sprint(k.Seq % 10)} }
 	})
 	progress := func() { // long enough for consumers with Hasty to reconnect
 		targets := map[*load.Run]int{}

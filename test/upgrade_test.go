@@ -105,7 +105,7 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 	for _, n := range c.Nodes {
 		eventually(ctx, t, n.Name+" has pinned keys and encrypted links", func() error {
 			st, err := n.Status(ctx)
-			open := func(m console.Member) bool { return m.Key == "" || m.Seat != st.Node && !m.Encrypted }
+			open := func(m console.Member) bool { return m.Key == "" || m.MemberName != st.Node && !m.Encrypted }
 			if err == nil && slices.ContainsFunc(st.Members, open) {
 				err = fmt.Errorf("the members are %+v", st.Members)
 			}

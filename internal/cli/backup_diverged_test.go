@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // A backup of a diverged store would pass the verification, and could replace the cluster's backups.
@@ -25,7 +25,7 @@ func TestBackupRefusesDivergedStore(t *testing.T) {
 
 // A restore would select the empty backup of a node that was stopped before its first snapshot.
 func TestBackupRefusesEmptyJoiner(t *testing.T) {
-	dir, who := t.TempDir(), seat.NewIdentity("a")
+	dir, who := t.TempDir(), membership.NewIdentity("a")
 	if err := errors.Join(who.Save(vfs.Default, dir), os.Mkdir(filepath.Join(dir, "log"), 0o750), os.Mkdir(filepath.Join(dir, "store"), 0o750)); err != nil {
 		t.Fatal(err)
 	}

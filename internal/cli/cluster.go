@@ -95,7 +95,7 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 	}
 	st.Role, st.Bridges, st.Members = console.Master, master.Bridges, slices.Clone(st.Members) // the role shows the lag
 	for i, m := range st.Members {
-		if j := slices.IndexFunc(master.Members, func(o console.Member) bool { return o.Seat == m.Seat }); j >= 0 {
+		if j := slices.IndexFunc(master.Members, func(o console.Member) bool { return o.MemberName == m.MemberName }); j >= 0 {
 			st.Members[i].Position, st.Members[i].Lag, st.Members[i].Late = master.Members[j].Position, master.Members[j].Lag, master.Members[j].Late
 			st.Members[i].Learning = m.Learning || master.Members[j].Learning
 		}
@@ -116,11 +116,11 @@ func printReports(out io.Writer, st console.Status) error {
 	var rows [][]string
 	for _, m := range st.Members {
 		urls := "closed"
-		if m.Edge == console.EdgeAccepting || m.Edge == console.EdgeDraining || m.Edge == "" && m.Seat == st.Master {
+		if m.Edge == console.EdgeAccepting || m.Edge == console.EdgeDraining || m.Edge == "" && m.MemberName == st.Master {
 			urls = cmp.Or(m.ClientURLs, "unknown")
 		}
 		if m.Up {
-			rows = append(rows, []string{m.Seat, cmp.Or(m.Version, "unknown"), urls})
+			rows = append(rows, []string{m.MemberName, cmp.Or(m.Version, "unknown"), urls})
 		}
 	}
 	fmt.Fprintln(out)
@@ -141,7 +141,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	}
 	for _, m := range st.Members {
 		if m.Preferred {
-			fmt.Fprintf(out, "preferred master %s\n", m.Seat)
+			fmt.Fprintf(out, "preferred master %s\n", m.MemberName)
 		}
 	}
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
@@ -167,7 +167,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 		}
 		rows = append(rows, row)
 		if !m.Up && !m.Vacant {
-			missing = append(missing, m.Seat)
+			missing = append(missing, m.MemberName)
 		}
 	}
 	err := printTable(out, head, rows, func(row, column int, cell string) string {
@@ -207,7 +207,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 
 // encrypted reports whether a node has replication connections and all of them use TLS.
 func encrypted(st console.Status) bool {
-	links := slices.DeleteFunc(slices.Clone(st.Members), func(m console.Member) bool { return !m.Up || m.Seat == st.Node })
+	links := slices.DeleteFunc(slices.Clone(st.Members), func(m console.Member) bool { return !m.Up || m.MemberName == st.Node })
 	return len(links) > 0 && !slices.ContainsFunc(links, func(m console.Member) bool { return !m.Encrypted })
 }
 
@@ -237,7 +237,7 @@ const neverSeen = int64(10000 * time.Hour / time.Millisecond)
 
 func memberRow(m console.Member, st console.Status) []string {
 	role := string(m.Role)
-	if m.Seat == st.Master {
+	if m.MemberName == st.Master {
 		role = string(console.Master)
 	}
 	state := "up"
@@ -267,8 +267,8 @@ func memberRow(m console.Member, st console.Status) []string {
 	if m.Position > 0 {
 		position = strconv.FormatUint(m.Position, 10)
 	}
-	name := m.Seat
-	if m.Seat == st.Node {
+	name := m.MemberName
+	if m.MemberName == st.Node {
 		name += " *"
 	}
 	return []string{name, role, position, lag, state}

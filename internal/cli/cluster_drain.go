@@ -161,7 +161,7 @@ func masterChanged(before, after *console.Status, ownTransfer bool) bool {
 
 func drainLoss(st *console.Status, member string) uint64 {
 	for _, m := range st.Members {
-		if m.Seat == member {
+		if m.MemberName == member {
 			return m.DrainDiscarded
 		}
 	}
@@ -186,7 +186,7 @@ func awaitEdge(ctx context.Context, node *console.Client, member string, want co
 		if err != nil && ctx.Err() == nil {
 			return st, err
 		}
-		if i := slices.IndexFunc(st.Members, func(m console.Member) bool { return m.Seat == member }); i >= 0 {
+		if i := slices.IndexFunc(st.Members, func(m console.Member) bool { return m.MemberName == member }); i >= 0 {
 			switch m := st.Members[i]; {
 			case m.Edge == want:
 				return st, nil

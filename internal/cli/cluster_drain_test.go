@@ -19,7 +19,7 @@ import (
 
 // The column CLIENTS appears only if a member accepts clients as a slave.
 func TestClusterStatusShowsClients(t *testing.T) {
-	st := console.Status{Node: "a", Master: "a", Role: console.Master, Members: []console.Member{{Seat: "a", Up: true, Role: console.Master, Connections: 7}}}
+	st := console.Status{Node: "a", Master: "a", Role: console.Master, Members: []console.Member{{MemberName: "a", Up: true, Role: console.Master, Connections: 7}}}
 	show := func() string {
 		var out strings.Builder
 		if err := printCluster(&out, []console.Status{st}); err != nil {
@@ -31,7 +31,7 @@ func TestClusterStatusShowsClients(t *testing.T) {
 		t.Errorf("without edges:\n%s", out)
 	}
 	for name, edge := range map[string]console.EdgeState{"b": console.EdgeAccepting, "c": console.EdgeDraining, "d": console.EdgeDrained, "e": ""} {
-		st.Members = append(st.Members, console.Member{Seat: name, Up: true, Role: console.Slave, Edge: edge, Connections: 12})
+		st.Members = append(st.Members, console.Member{MemberName: name, Up: true, Role: console.Slave, Edge: edge, Connections: 12})
 	}
 	for _, row := range []string{`NODE .* CLIENTS +STATE`, `a .* 7 +up`, `b .* 12 +up`, `c .* 12, draining +up`, `d .* drained +up`, `e .* - +up`} {
 		if out := show(); !regexp.MustCompile(`(?m)^` + row).MatchString(out) {
@@ -42,8 +42,8 @@ func TestClusterStatusShowsClients(t *testing.T) {
 
 func TestDrainReportsItsLoss(t *testing.T) {
 	loss := &console.Handover{At: time.Unix(2, 0), Discarded: 20}
-	st := console.Status{Node: "a", Members: []console.Member{{Seat: "a", Up: true, Edge: console.EdgeDrained},
-		{Seat: "b", Up: true, Edge: console.EdgeDrained, DrainDiscarded: 3}, {Seat: "c", Up: true, Edge: console.EdgeDrained}}, LastTransfer: loss}
+	st := console.Status{Node: "a", Members: []console.Member{{MemberName: "a", Up: true, Edge: console.EdgeDrained},
+		{MemberName: "b", Up: true, Edge: console.EdgeDrained, DrainDiscarded: 3}, {MemberName: "c", Up: true, Edge: console.EdgeDrained}}, LastTransfer: loss}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(st) }))
 	defer server.Close()
 	node := console.NewClient("")
@@ -89,7 +89,7 @@ func TestDrainReportsInterruptedSenders(t *testing.T) {
 	node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		st := console.Status{Node: "a"}
 		for _, name := range []string{"a", "b", "c"} {
-			st.Members = append(st.Members, console.Member{Seat: name, Up: true, Edge: console.EdgeDrained})
+			st.Members = append(st.Members, console.Member{MemberName: name, Up: true, Edge: console.EdgeDrained})
 		}
 		switch r.FormValue("on") {
 		case "b":
@@ -125,7 +125,7 @@ func TestDrainOfTheMasterThroughAnotherNode(t *testing.T) {
 	for name, transfer := range map[string]*console.Handover{"transfer": {At: time.Unix(1, 0)}, "failover": nil, "stall": nil} {
 		var drained atomic.Bool
 		data := serveConsole(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			st := console.Status{Node: cmp.Or(r.FormValue("on"), "a"), Master: "b", Term: 1, Members: []console.Member{{Seat: "b", Up: true, Edge: console.EdgeDrained}}}
+			st := console.Status{Node: cmp.Or(r.FormValue("on"), "a"), Master: "b", Term: 1, Members: []console.Member{{MemberName: "b", Up: true, Edge: console.EdgeDrained}}}
 			if r.Method == http.MethodPost || name == "stall" && st.Node == "b" {
 				drained.Store(true)
 			}

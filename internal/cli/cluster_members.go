@@ -92,11 +92,11 @@ need: messages that are stored only on a missing node will not be part of the ne
 func confirmReplace(st console.Status, args []string) (confirmation, error) {
 	var names []string
 	for _, m := range st.Members {
-		if strings.EqualFold(m.Seat, args[0]) {
-			return confirmation{"The store of " + m.Seat + " will no longer be part of the cluster. Continue only if that store is permanently lost.",
-				"Remove the member", m.Seat}, nil
+		if strings.EqualFold(m.MemberName, args[0]) {
+			return confirmation{"The store of " + m.MemberName + " will no longer be part of the cluster. Continue only if that store is permanently lost.",
+				"Remove the member", m.MemberName}, nil
 		}
-		names = append(names, m.Seat)
+		names = append(names, m.MemberName)
 	}
 	return confirmation{}, fmt.Errorf("no member is named %q; the members are: %s", args[0], cmp.Or(strings.Join(names, ", "), "none"))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/recovery"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -60,12 +60,12 @@ func TestDamagedLogOfSingleNode(t *testing.T) {
 
 // The store with the most readable entries is chosen, even if the rest of its log is damaged.
 func TestRecoverComparesDamagedLogs(t *testing.T) {
-	table := &seat.Table{Cluster: seat.NewCluster(), Replicas: 3, Version: 1, Seats: []seat.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
+	table := &membership.Table{Cluster: membership.NewCluster(), Replicas: 3, Version: 1, Members: []membership.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
 	var dirs []string
 	for i, last := range []wal.Index{12, 20, 15} {
 		dir := filepath.Join(t.TempDir(), "leveldb")
 		makeStore(t, dir, table, last)
-		identity := seat.Identity{Cluster: table.Cluster, ID: table.Seats[i].ID, Seat: table.Seats[i].Name}
+		identity := membership.Identity{Cluster: table.Cluster, ID: table.Members[i].ID, MemberName: table.Members[i].Name}
 		if err := identity.Save(vfs.Default, dir); err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +85,7 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 }
 
 // makeStore creates a store whose index ends at entry 9 and whose log ends at entry last.
-func makeStore(t *testing.T, dir string, table *seat.Table, last wal.Index) {
+func makeStore(t *testing.T, dir string, table *membership.Table, last wal.Index) {
 	t.Helper()
 	s, err := store.Open(filepath.Join(dir, disk.StateDir), store.Options{})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -37,10 +37,10 @@ func TestRecoverThroughSymlink(t *testing.T) {
 
 // storeWithoutLog creates the store of a node that has detected a damaged log and has moved the log
 // aside.
-func storeWithoutLog(t *testing.T) (dir string, table *seat.Table) {
+func storeWithoutLog(t *testing.T) (dir string, table *membership.Table) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "leveldb")
-	table = &seat.Table{Cluster: seat.NewCluster(), Replicas: 1, Version: 1, Seats: []seat.Member{{Name: "a", ID: 7}}}
+	table = &membership.Table{Cluster: membership.NewCluster(), Replicas: 1, Version: 1, Members: []membership.Member{{Name: "a", ID: 7}}}
 	s, err := store.Open(filepath.Join(dir, disk.StateDir), store.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func storeWithoutLog(t *testing.T) (dir string, table *seat.Table) {
 		t.Fatal(err)
 	}
 	log, err := wal.Open(filepath.Join(dir, disk.LogDir), wal.Options{})
-	if err := errors.Join(err, s.Close(), log.Close(), seat.NewIdentity("a").Save(vfs.Default, dir)); err != nil {
+	if err := errors.Join(err, s.Close(), log.Close(), membership.NewIdentity("a").Save(vfs.Default, dir)); err != nil {
 		t.Fatal(err)
 	}
 	return dir, table
@@ -68,8 +68,8 @@ func TestRecoverWithoutLog(t *testing.T) {
 	if !strings.Contains(out.String(), "after entry 9 of term 3") {
 		t.Errorf("unexpected report:\n%s", out.String())
 	}
-	now, err := seat.LoadIdentity(vfs.Default, dir)
-	if err != nil || !seat.Succeeds(now.Cluster, table.Cluster) {
+	now, err := membership.LoadIdentity(vfs.Default, dir)
+	if err != nil || !membership.Succeeds(now.Cluster, table.Cluster) {
 		t.Errorf("cluster %x, %v: not a successor of %x", now.Cluster, err, table.Cluster)
 	}
 }

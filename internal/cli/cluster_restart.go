@@ -195,7 +195,7 @@ func (r *rollingRestart) awaitComplete(ctx context.Context) (v clusterView, err 
 }
 
 func isPreferred(v *clusterView, member string) bool {
-	return slices.ContainsFunc(v.Members, func(m console.Member) bool { return m.Seat == member && m.Preferred })
+	return slices.ContainsFunc(v.Members, func(m console.Member) bool { return m.MemberName == member && m.Preferred })
 }
 
 // transfer chooses a preferred slave if there is one, because that node would otherwise cause a second transfer.
@@ -204,8 +204,8 @@ func (r *rollingRestart) transfer(ctx context.Context, v *clusterView) error {
 		return fmt.Errorf("%s has become master again before its restart", v.Master)
 	}
 	to := ""
-	if i := slices.IndexFunc(v.Members, func(m console.Member) bool { return m.Preferred && m.Seat != v.Master }); i >= 0 {
-		to = v.Members[i].Seat
+	if i := slices.IndexFunc(v.Members, func(m console.Member) bool { return m.Preferred && m.MemberName != v.Master }); i >= 0 {
+		to = v.Members[i].MemberName
 	}
 	result, err := requestTransfer(ctx, v.responders, to, r.force)
 	if err != nil {

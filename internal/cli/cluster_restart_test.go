@@ -45,7 +45,7 @@ func (c *scriptedCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.master, c.changes = "b", append(c.changes, "transfer")
 	}
 	st := console.Status{Node: member, Master: c.master, Role: console.Slave, Ready: member != c.broken, Quorum: 2, Started: time.Unix(c.restarts[member], 0),
-		Members: []console.Member{{Seat: "a", Up: true}, {Seat: "b", Up: true}, {Seat: "c", Up: true}}}
+		Members: []console.Member{{MemberName: "a", Up: true}, {MemberName: "b", Up: true}, {MemberName: "c", Up: true}}}
 	if member == c.master {
 		st.Role = console.Master
 	}

@@ -59,7 +59,7 @@ func TestTransferNamesTheNextMaster(t *testing.T) {
 // The exit status of cluster status shows whether there is a master. With --complete it also shows
 // whether the cluster has its full redundancy. The output format does not affect it.
 func TestClusterStatusCode(t *testing.T) {
-	up := console.Member{Seat: "a", Up: true}
+	up := console.Member{MemberName: "a", Up: true}
 	for name, c := range map[string]struct {
 		master   string
 		members  []console.Member
@@ -67,7 +67,7 @@ func TestClusterStatusCode(t *testing.T) {
 		complete bool
 	}{
 		"whole":               {"a", []console.Member{up, up, up}, true, true},
-		"member missing":      {"a", []console.Member{up, up, {Seat: "c"}}, true, false},
+		"member missing":      {"a", []console.Member{up, up, {MemberName: "c"}}, true, false},
 		"member catching up":  {"a", []console.Member{up, up, {Up: true, Learning: true}}, true, false},
 		"member not eligible": {"a", []console.Member{up, up, {Up: true, Unfit: "its disk is slow"}}, true, false},
 		"member vacant":       {"a", []console.Member{up, up, {Vacant: true}}, true, false},
@@ -114,7 +114,7 @@ func TestDiscardedMessagesMayBePersistent(t *testing.T) {
 // Only the master knows whether a slave is catching up.
 func TestSlaveNeedsTheMastersAnswer(t *testing.T) {
 	dir, _ := serve(t, console.Status{Node: "b", Role: console.Slave, Ready: true, Master: "a",
-		Members: []console.Member{{Seat: "a", Up: true, Version: "1"}, {Seat: "b", Up: true, Version: "1"}}})
+		Members: []console.Member{{MemberName: "a", Up: true, Version: "1"}, {MemberName: "b", Up: true, Version: "1"}}})
 	must(t, "cluster", "status", "--data", dir)
 	if _, errs, code := quorate(t, "cluster", "status", "--complete", "--data", dir); code != 1 {
 		t.Errorf("exit status %d: %s", code, errs)
@@ -130,7 +130,7 @@ func TestMissingNodeHasHint(t *testing.T) {
 }
 
 func TestLaggingMemberIsUnhealthy(t *testing.T) {
-	got := unhealthyMembers(console.Status{Members: []console.Member{{Seat: "a", Up: true, Late: 100}, {Seat: "b", Up: true, Late: time.Hour.Milliseconds()}}})
+	got := unhealthyMembers(console.Status{Members: []console.Member{{MemberName: "a", Up: true, Late: 100}, {MemberName: "b", Up: true, Late: time.Hour.Milliseconds()}}})
 	if len(got) != 1 || got[0] != "b is catching up" {
 		t.Errorf("got %q, want only b", got)
 	}

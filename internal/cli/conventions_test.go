@@ -93,7 +93,7 @@ func TestHelpHasNoMarkdownLinks(t *testing.T) {
 
 // Every command that has --yes names its action and its target, and fails unless the answer is yes.
 func TestPrompts(t *testing.T) {
-	data, _ := serve(t, console.Status{Broker: "orders", Node: "a:1", Members: []console.Member{{Seat: "a:1"}, {Seat: "b:1"}}})
+	data, _ := serve(t, console.Status{Broker: "orders", Node: "a:1", Members: []console.Member{{MemberName: "a:1"}, {MemberName: "b:1"}}})
 	store := stoppedStore(t)
 	prompts := map[string]struct {
 		args []string
@@ -195,7 +195,7 @@ func TestBackupProgress(t *testing.T) {
 // cluster status --complete exits with status 0 only if the node's status proves that the cluster
 // is complete.
 func TestCompleteNeedsProof(t *testing.T) {
-	one := []console.Member{{Seat: "a", Up: true}}
+	one := []console.Member{{MemberName: "a", Up: true}}
 	for name, c := range map[string]struct {
 		st              console.Status
 		plain, complete int

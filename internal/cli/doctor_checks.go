@@ -110,13 +110,13 @@ func checkMembers(s *survey, report found) {
 	for _, m := range s.view.Members {
 		switch fault := memberFault(m); {
 		case m.Vacant:
-			report(m.Seat, "No node has joined as this member.", "Start the node with an empty store.")
+			report(m.MemberName, "No node has joined as this member.", "Start the node with an empty store.")
 		case m.Diverged, m.Damaged:
-			report(m.Seat, "The node "+fault+".", "Keep its store, check its disk, and see docs/recovery.md.")
+			report(m.MemberName, "The node "+fault+".", "Keep its store, check its disk, and see docs/recovery.md.")
 		case !m.Up:
-			report(m.Seat, "The node "+fault+".", "Start it, or check its log and its network. If it is lost, see quorate cluster replace --help.")
+			report(m.MemberName, "The node "+fault+".", "Start it, or check its log and its network. If it is lost, see quorate cluster replace --help.")
 		case fault != "":
-			report(m.Seat, "The node "+fault+".", "If this lasts, check its log, its disk and its network.")
+			report(m.MemberName, "The node "+fault+".", "If this lasts, check its log, its disk and its network.")
 		}
 	}
 }
@@ -156,17 +156,17 @@ func checkMachines(s *survey, report found) {
 			host = "localhost"
 		}
 		host = strings.ToLower(host)
-		hosts[host] = append(hosts[host], m.Seat)
+		hosts[host] = append(hosts[host], m.MemberName)
 	}
 	eachNode(func(p *patient, _ found) {
 		servers[p.inspection.FileServer] = append(servers[p.inspection.FileServer], p.name)
 	})(s, nil)
 	for _, m := range s.view.Members {
-		if host := sharedBy(m.Seat, hosts); host != "" {
-			report(m.Seat, "These nodes share the host "+host+", so they fail together.", "Give each node its own machine and disk.")
+		if host := sharedBy(m.MemberName, hosts); host != "" {
+			report(m.MemberName, "These nodes share the host "+host+", so they fail together.", "Give each node its own machine and disk.")
 		}
-		if server := sharedBy(m.Seat, servers); server != "" {
-			report(m.Seat, "These nodes keep their stores on the file server "+server+", so they fail together.", "Give each node its own local disk.")
+		if server := sharedBy(m.MemberName, servers); server != "" {
+			report(m.MemberName, "These nodes keep their stores on the file server "+server+", so they fail together.", "Give each node its own local disk.")
 		}
 	}
 }
@@ -279,8 +279,8 @@ func checkClocks(s *survey, report found) {
 
 func checkRoundTrips(master *patient, report found) {
 	for _, m := range master.status.Members {
-		if took := time.Duration(master.inspection.RoundTrips[m.Seat]) * time.Millisecond; took > timing.Timeout(maxRoundTrip) {
-			report(m.Seat, fmt.Sprintf("A round trip from the master takes %v, which slows confirmations and can cause needless elections.", took),
+		if took := time.Duration(master.inspection.RoundTrips[m.MemberName]) * time.Millisecond; took > timing.Timeout(maxRoundTrip) {
+			report(m.MemberName, fmt.Sprintf("A round trip from the master takes %v, which slows confirmations and can cause needless elections.", took),
 				"Check the network and the load of both machines, or move the nodes closer together.")
 		}
 	}

@@ -56,7 +56,7 @@ func surveyCluster(ctx context.Context, clients []*console.Client) (*survey, err
 	} else {
 		for _, m := range s.view.Members {
 			if m.Up {
-				visit(m.Seat, "?on="+url.QueryEscape(m.Seat))
+				visit(m.MemberName, "?on="+url.QueryEscape(m.MemberName))
 			}
 		}
 	}

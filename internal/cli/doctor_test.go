@@ -196,11 +196,11 @@ func soundSurvey() *survey {
 	now := time.Now()
 	s := &survey{maxBackupAge: time.Hour, view: console.Status{Node: "a", Master: "a", Role: console.Master, Ready: true, Replicas: 3, Quorum: 2, Version: "1"}}
 	for _, name := range []string{"a", "b", "c"} {
-		s.view.Members = append(s.view.Members, console.Member{Seat: name, Address: name + ":61619", Up: true})
+		s.view.Members = append(s.view.Members, console.Member{MemberName: name, Address: name + ":61619", Up: true})
 	}
 	for _, m := range s.view.Members {
 		s.nodes = append(s.nodes, &patient{
-			name: m.Seat, status: &console.Status{Ready: true, Version: "1", Members: s.view.Members},
+			name: m.MemberName, status: &console.Status{Ready: true, Version: "1", Members: s.view.Members},
 			backups: &api.Backups{Now: now, Activity: backup.Activity{Latest: &backup.Receipt{Time: now, Serial: 1}}},
 			inspection: &console.Inspection{Protections: protection.All(), Token: true, DiskSize: 100, DiskRoom: 50,
 				MemoryLimit: 512 << 20, Memory: 768 << 20, OpenFilesLimit: 4096, ConnectionLimit: 3000},

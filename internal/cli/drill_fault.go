@@ -145,9 +145,9 @@ func failoverURL(answers []console.Status, scheme, flag string) (string, error) 
 	for _, m := range members {
 		_, reported, _ := strings.Cut(" "+m.ClientURLs, " "+scheme+"://")
 		reported, _, _ = strings.Cut(reported, " ")
-		if host, own, err := net.SplitHostPort(reported); err == nil && !asked[m.Seat] {
+		if host, own, err := net.SplitHostPort(reported); err == nil && !asked[m.MemberName] {
 			add(host, own)
-		} else if host, _, err := net.SplitHostPort(m.Seat); err == nil && !asked[m.Seat] && port != "" {
+		} else if host, _, err := net.SplitHostPort(m.MemberName); err == nil && !asked[m.MemberName] && port != "" {
 			add(host, port)
 		}
 	}

@@ -59,7 +59,7 @@ func TestDrillHistory(t *testing.T) {
 func TestDrillRefuses(t *testing.T) {
 	up := func(seats ...string) (ms []console.Member) {
 		for _, s := range seats {
-			ms = append(ms, console.Member{Seat: s, Up: true})
+			ms = append(ms, console.Member{MemberName: s, Up: true})
 		}
 		return ms
 	}
@@ -71,7 +71,7 @@ func TestDrillRefuses(t *testing.T) {
 		return st
 	}
 	missing := with(func(s *console.Status) {
-		s.Members = append(up("h1:61619", "h2:61619"), console.Member{Seat: "h3:61619"})
+		s.Members = append(up("h1:61619", "h2:61619"), console.Member{MemberName: "h3:61619"})
 	})
 	single := with(func(s *console.Status) { s.Replicas, s.Quorum, s.Members = 1, 1, up("h1:61619") })
 	for name, c := range map[string]struct {

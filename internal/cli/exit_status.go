@@ -39,7 +39,7 @@ func incompleteReasons(st console.Status) (reasons []string) {
 		return nil
 	}
 	switch {
-	case len(st.Members) == 0 || st.Node != "" && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node }):
+	case len(st.Members) == 0 || st.Node != "" && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.MemberName == st.Node }):
 		reasons = append(reasons, st.Node+" is not a member")
 	case st.Node != "" && !st.Ready:
 		reasons = append(reasons, st.Node+" is not ready")
@@ -65,7 +65,7 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 		if fault := memberFault(m); m.Vacant {
 			reasons = append(reasons, "a member position is vacant")
 		} else if fault != "" {
-			reasons = append(reasons, m.Seat+" "+fault)
+			reasons = append(reasons, m.MemberName+" "+fault)
 		}
 	}
 	return reasons

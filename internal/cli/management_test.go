@@ -303,7 +303,7 @@ func TestFailedLookupChangesNothing(t *testing.T) {
 func TestSlaveAsksWhoIsCatchingUp(t *testing.T) {
 	view := func(node string, role console.Role) console.Status {
 		return console.Status{Node: node, Role: role, Master: "a", Ready: true, Replicas: 3, Quorum: 2, Members: []console.Member{
-			{Seat: "a", Up: true}, {Seat: "b", Up: true, Version: Version}, {Seat: "c", Up: true, Learning: role == console.Master}}}
+			{MemberName: "a", Up: true}, {MemberName: "b", Up: true, Version: Version}, {MemberName: "c", Up: true, Learning: role == console.Master}}}
 	}
 	srv := console.New(&fakeNode{status: view("b", console.Slave)}, slog.New(slog.DiscardHandler))
 	srv.Mount("/api/", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(view("a", console.Master)) }))

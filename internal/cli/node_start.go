@@ -467,7 +467,7 @@ func outageWarning(st console.Status) string {
 		if !m.Up || m.Diverged {
 			continue
 		}
-		if connected++; m.Seat != st.Node {
+		if connected++; m.MemberName != st.Node {
 			if others++; !m.Learning && !m.Damaged && m.Unfit == "" {
 				healthy++
 			}

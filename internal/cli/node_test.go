@@ -132,11 +132,11 @@ func listen(t *testing.T, srv *console.Server) string {
 
 func TestCluster(t *testing.T) {
 	members := []console.Member{
-		{Seat: "h1:61619", Up: true, Position: 120, Role: console.Master},
-		{Seat: "h2:61619", Up: true, Position: 100, Lag: 20, Role: console.Slave, Learning: true},
-		{Seat: "h3:61619", Position: 90, SilentFor: 61_234},
-		{Seat: "h4:61619", Up: true, Position: 120, Role: console.Slave, Unfit: "port taken"},
-		{Seat: "?", Vacant: true},
+		{MemberName: "h1:61619", Up: true, Position: 120, Role: console.Master},
+		{MemberName: "h2:61619", Up: true, Position: 100, Lag: 20, Role: console.Slave, Learning: true},
+		{MemberName: "h3:61619", Position: 90, SilentFor: 61_234},
+		{MemberName: "h4:61619", Up: true, Position: 120, Role: console.Slave, Unfit: "port taken"},
+		{MemberName: "?", Vacant: true},
 	}
 	base := console.Status{Broker: "b", Election: "peers", Replicas: 5, Quorum: 3, Term: 7, Master: "h1:61619",
 		Guarantee: "a confirmed message is flushed to disk by 3 of 5 nodes", Members: members}

@@ -88,7 +88,7 @@ func reachMaster(ctx context.Context, clients []*console.Client) (*console.Clien
 
 // forwards reports whether a node forwards requests to the master, as every member of a cluster does.
 func forwards(st console.Status) bool {
-	return len(st.Members) > 1 && slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node })
+	return len(st.Members) > 1 && slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.MemberName == st.Node })
 }
 
 func queueListCommand() *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/backup"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/testkit/lone"
 )
 
@@ -88,9 +88,9 @@ func TestRestoreReportsContents(t *testing.T) {
 // If an empty cluster was backed up after a data loss, the operator may need the backup before that
 // one.
 func TestEarlierUnrelatedCopy(t *testing.T) {
-	lost, empty := seat.NewCluster(), seat.NewCluster()
+	lost, empty := membership.NewCluster(), membership.NewCluster()
 	var all []*backup.Copy
-	for _, cluster := range [][16]byte{lost, empty, seat.Successor(empty, time.Now())} {
+	for _, cluster := range [][16]byte{lost, empty, membership.Successor(empty, time.Now())} {
 		all = append(all, &backup.Copy{Cluster: hex.EncodeToString(cluster[:])})
 	}
 	for i, want := range []*backup.Copy{nil, all[0], all[0]} {
@@ -137,7 +137,7 @@ type restoreWatcher struct {
 }
 
 func (w *restoreWatcher) Write(b []byte) (int, error) {
-	if _, err := seat.LoadIdentity(vfs.Default, w.store); err == nil {
+	if _, err := membership.LoadIdentity(vfs.Default, w.store); err == nil {
 		return len(b), nil
 	}
 	return w.early.Write(b)

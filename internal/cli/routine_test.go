@@ -18,12 +18,12 @@ func TestOutageWarning(t *testing.T) {
 		{console.Member{Up: true}, console.Member{Up: true}, ""},
 		{console.Member{Up: true}, console.Member{}, "can lose non-persistent messages"},
 		{console.Member{Up: true}, console.Member{Up: true, Diverged: true}, "this ends the quorum"},
-		{console.Member{Up: true}, console.Member{Seat: "c", Up: true, Learning: true}, "may end the quorum: c is catching up"},
+		{console.Member{Up: true}, console.Member{MemberName: "c", Up: true, Learning: true}, "may end the quorum: c is catching up"},
 		{console.Member{}, console.Member{}, ""},
 		{console.Member{Up: true, Edge: console.EdgeDrained}, console.Member{Up: true, Edge: console.EdgeDraining}, "the other nodes are drained"},
 		{console.Member{Up: true, Edge: console.EdgeDrained}, console.Member{Up: true, Edge: console.EdgeAccepting}, ""},
 	} {
-		got := outageWarning(console.Status{Node: "a", Replicas: 3, Quorum: 2, Members: []console.Member{{Seat: "a", Up: true, Edge: console.EdgeAccepting}, c.second, c.third}})
+		got := outageWarning(console.Status{Node: "a", Replicas: 3, Quorum: 2, Members: []console.Member{{MemberName: "a", Up: true, Edge: console.EdgeAccepting}, c.second, c.third}})
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -33,7 +33,7 @@ func TestOutageWarning(t *testing.T) {
 func TestStatusShowsVersions(t *testing.T) {
 	var out strings.Builder
 	err := printReports(&out, console.Status{Master: "a", Members: []console.Member{
-		{Seat: "a", Up: true, Version: "1", ClientURLs: "tcp://a:1"}, {Seat: "b", Up: true, Version: "2", ClientURLs: "tcp://b:2"}, {Seat: "c", Up: true, Edge: console.EdgeAccepting}}})
+		{MemberName: "a", Up: true, Version: "1", ClientURLs: "tcp://a:1"}, {MemberName: "b", Up: true, Version: "2", ClientURLs: "tcp://b:2"}, {MemberName: "c", Up: true, Edge: console.EdgeAccepting}}})
 	if wantLines(t, out.String(), "a 1 tcp://a:1", "b 2 closed", "c unknown unknown"); err != nil {
 		t.Error(err)
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
@@ -238,7 +238,7 @@ type formerStore struct {
 // received.
 func (f *formerStore) printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (err error) {
 	dir := cfg.Store.Dir
-	identity, err := seat.LoadIdentity(vfs.Default, dir)
+	identity, err := membership.LoadIdentity(vfs.Default, dir)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/cluster/sitelink"
 	"github.com/quorate/quorate/internal/cluster/standby"
 	"github.com/quorate/quorate/internal/config"
@@ -77,7 +77,7 @@ func TestSuccessionNeedsEveryAnswer(t *testing.T) {
 
 // A slave that lagged has no unreplicated entries, although its master may have confirmed some.
 func TestFollowOnLaggingNode(t *testing.T) {
-	dir, who := t.TempDir(), seat.Identity{Cluster: seat.NewCluster(), ID: 1}
+	dir, who := t.TempDir(), membership.Identity{Cluster: membership.NewCluster(), ID: 1}
 	log, err := wal.Open(filepath.Join(dir, "log"), wal.Options{})
 	if err == nil {
 		err = errors.Join(log.Append(&wal.State{Term: 1}, []wal.Entry{{Index: 1, Term: 1}}), log.Close())

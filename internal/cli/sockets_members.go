@@ -93,7 +93,7 @@ func (v *clusterView) target(member string) target {
 func (v *clusterView) members() (all []target) {
 	for _, m := range v.Members {
 		if !m.Vacant {
-			all = append(all, v.target(m.Seat))
+			all = append(all, v.target(m.MemberName))
 		}
 	}
 	return all

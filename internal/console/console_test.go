@@ -55,7 +55,7 @@ func serve(t *testing.T, path string, n Node) *Client {
 }
 
 func TestClientRequests(t *testing.T) {
-	n := &fakeNode{status: Status{Broker: "b", Role: Slave, Reason: "catching up", Members: []Member{{Seat: "h1:1", Up: true}}}}
+	n := &fakeNode{status: Status{Broker: "b", Role: Slave, Reason: "catching up", Members: []Member{{MemberName: "h1:1", Up: true}}}}
 	// Use a directory so deep that the path does not fit into a socket address.
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 90), strings.Repeat("e", 90))
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -92,9 +92,9 @@ type Status struct {
 
 // An Applicant is a node that asks to join the cluster. It has chosen its name and address itself.
 type Applicant struct {
-	Seat    string `json:"seat"`
-	Address string `json:"address"`
-	Key     string `json:"key"`
+	MemberName string `json:"seat"`
+	Address    string `json:"address"`
+	Key        string `json:"key"`
 }
 
 // A Site describes the primary cluster that a standby site replicates from.
@@ -111,24 +111,24 @@ type Site struct {
 
 // A Member is a member of the cluster, as seen by this node.
 type Member struct {
-	Seat      string `json:"seat"`                 // the member's name
-	Address   string `json:"address,omitempty"`    // replication address
-	Key       string `json:"key,omitempty"`        // fingerprint of the member's pinned key
-	Role      Role   `json:"role,omitempty"`       // as reported by the member; empty if it is unreachable
-	Up        bool   `json:"up"`                   // the replication connections are up
-	Encrypted bool   `json:"encrypted,omitempty"`  // the replication connections use TLS
-	Vacant    bool   `json:"vacant,omitempty"`     // no node has joined as this member yet
-	Learning  bool   `json:"learning,omitempty"`   // the member is joining or catching up
-	Position  uint64 `json:"position"`             // last entry that the member is known to have
-	Lag       uint64 `json:"lag"`                  // entries behind the master; only on the master
-	Late      int64  `json:"lateMillis,omitempty"` // time since the member was last fully caught up; only on the master
-	SilentFor int64  `json:"silentForMillis,omitempty"`
-	Weight    int    `json:"weight,omitempty"`
-	Unfit     string `json:"unfit,omitempty"`     // why the member is not eligible for election
-	Obstacle  string `json:"obstacle,omitempty"`  // why the member cannot receive the snapshot that it needs
-	Damaged   bool   `json:"damaged,omitempty"`   // the member has damaged data that is not repaired yet
-	Diverged  bool   `json:"diverged,omitempty"`  // the member has committed entries that the master lacks, and does not replicate
-	Preferred bool   `json:"preferred,omitempty"` // the member is connected and is configured as the preferred master
+	MemberName string `json:"seat"`                 // the member's name
+	Address    string `json:"address,omitempty"`    // replication address
+	Key        string `json:"key,omitempty"`        // fingerprint of the member's pinned key
+	Role       Role   `json:"role,omitempty"`       // as reported by the member; empty if it is unreachable
+	Up         bool   `json:"up"`                   // the replication connections are up
+	Encrypted  bool   `json:"encrypted,omitempty"`  // the replication connections use TLS
+	Vacant     bool   `json:"vacant,omitempty"`     // no node has joined as this member yet
+	Learning   bool   `json:"learning,omitempty"`   // the member is joining or catching up
+	Position   uint64 `json:"position"`             // last entry that the member is known to have
+	Lag        uint64 `json:"lag"`                  // entries behind the master; only on the master
+	Late       int64  `json:"lateMillis,omitempty"` // time since the member was last fully caught up; only on the master
+	SilentFor  int64  `json:"silentForMillis,omitempty"`
+	Weight     int    `json:"weight,omitempty"`
+	Unfit      string `json:"unfit,omitempty"`     // why the member is not eligible for election
+	Obstacle   string `json:"obstacle,omitempty"`  // why the member cannot receive the snapshot that it needs
+	Damaged    bool   `json:"damaged,omitempty"`   // the member has damaged data that is not repaired yet
+	Diverged   bool   `json:"diverged,omitempty"`  // the member has committed entries that the master lacks, and does not replicate
+	Preferred  bool   `json:"preferred,omitempty"` // the member is connected and is configured as the preferred master
 
 	Flush int64 `json:"flushMicros,omitempty"` // usual duration of the member's last log writes
 	Slow  bool  `json:"slow,omitempty"`        // the member's disk is much slower than the others

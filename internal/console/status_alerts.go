@@ -68,7 +68,7 @@ func (s *Status) attendance() (working int, absent []string) {
 	for _, m := range s.Members {
 		switch {
 		case !m.Up, m.Vacant, m.Diverged, m.Role == Failed, m.Learning && s.Master != "":
-			absent = append(absent, m.Seat)
+			absent = append(absent, m.MemberName)
 		default:
 			working++
 		}

@@ -15,7 +15,7 @@ func TestAssess(t *testing.T) {
 			s.Role, s.Master, s.Ready = console.Master, "a", true
 		}
 		for i, state := range members {
-			m := console.Member{Seat: string(rune('a' + i)), Up: state != 'd', Learning: state == 'l'}
+			m := console.Member{MemberName: string(rune('a' + i)), Up: state != 'd', Learning: state == 'l'}
 			if state == 'f' {
 				m.Role = console.Failed
 			}

@@ -63,7 +63,7 @@ func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Inde
 // backupInfo returns the broker, node, version and cluster that identify a backup of this node.
 func (n *Node) backupInfo() backup.Shot {
 	st := n.replica.Status()
-	s := backup.Shot{Broker: n.cfg.BrokerName, Node: st.Seat, Version: n.version}
+	s := backup.Shot{Broker: n.cfg.BrokerName, Node: st.MemberName, Version: n.version}
 	if st.Table != nil {
 		s.Cluster = hex.EncodeToString(st.Table.Cluster[:])
 	}

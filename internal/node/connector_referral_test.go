@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/protocol/transport"
@@ -108,7 +108,7 @@ func TestNextMaster(t *testing.T) {
 		"leader of the same term":  {replica.Status{Peers: []replica.PeerStatus{former}}, "", false},
 		"this node, stepping down": {replica.Status{Role: replica.Leader, Term: term}, "", false},
 		"this node, elected again": {replica.Status{Role: replica.Leader, Term: term + 1}, "", true},
-		"no quorum":                {replica.Status{Table: &seat.Table{Replicas: 3}}, "", true},
+		"no quorum":                {replica.Status{Table: &membership.Table{Replicas: 3}}, "", true},
 	} {
 		if where, known := successorURLs(c.st, term); where != c.where || known != c.known {
 			t.Errorf("%s: %q, %v", name, where, known)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/protocol/openwire"
 )
@@ -22,7 +22,7 @@ type clusterClients struct {
 }
 
 // updateClusterClients sends the addresses of the members in t to the OpenWire clients.
-func (s *connectorSet) updateClusterClients(t *seat.Table) {
+func (s *connectorSet) updateClusterClients(t *membership.Table) {
 	for _, to := range s.clusterClients {
 		urls := s.n.clientURLs(to.cfg, t)
 		to.clients.Set(urls)
@@ -32,7 +32,7 @@ func (s *connectorSet) updateClusterClients(t *seat.Table) {
 // clientURLs returns the URLs of a connector on all nodes. It uses the configured addresses, or
 // else combines each member's replication host with the connector's port. It returns nil if
 // updateClusterClients is off, or if host and port do not identify each node uniquely.
-func (n *Node) clientURLs(cfg config.Connector, t *seat.Table) []string {
+func (n *Node) clientURLs(cfg config.Connector, t *membership.Table) []string {
 	var urls []string
 	for _, a := range n.configuredAddresses(cfg) {
 		urls = append(urls, clientURL(cfg, a))
@@ -44,7 +44,7 @@ func (n *Node) clientURLs(cfg config.Connector, t *seat.Table) []string {
 	if err != nil || port == "0" {
 		return nil
 	}
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		host, _, err := net.SplitHostPort(s.Address)
 		url := clientURL(cfg, net.JoinHostPort(host, port))
 		if err != nil || s.Vacant || slices.Contains(urls, url) {

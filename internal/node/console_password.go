@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -104,7 +104,7 @@ func (g *generatedLogin) update(change func(*password.File)) password.File {
 	next := old
 	if g.n.replica != nil {
 		if table := g.n.replica.Status().Table; table != nil {
-			next.Cluster = seat.Family(table.Cluster)
+			next.Cluster = membership.Family(table.Cluster)
 		}
 	}
 	if old.Cluster != 0 && next.Cluster != old.Cluster { // a reused data directory must not open another cluster
@@ -180,7 +180,7 @@ func (g *generatedLogin) copyOfMember(ctx context.Context) string {
 	}
 	for _, m := range members(g.n.replica.Status()) {
 		var theirs string
-		if m.Up && g.ask(ctx, m.Seat, http.MethodGet, nil, &theirs) == nil && g.accepts(theirs) {
+		if m.Up && g.ask(ctx, m.MemberName, http.MethodGet, nil, &theirs) == nil && g.accepts(theirs) {
 			return theirs
 		}
 	}

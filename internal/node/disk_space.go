@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -107,7 +107,7 @@ var errDeleted = errors.New("the store was deleted while the node was running")
 // checkStoreExists fails the node if its store has disappeared. A master transfers leadership
 // first.
 func (n *Node) checkStoreExists() {
-	_, err := seat.LoadIdentity(n.env.FS, n.cfg.Store.Dir)
+	_, err := membership.LoadIdentity(n.env.FS, n.cfg.Store.Dir)
 	_, logErr := n.env.FS.Stat(n.env.FS.PathJoin(n.cfg.Store.Dir, disk.LogDir)) // the loss of only one of the two is repaired
 	deleted := n.space.storeSeen && errors.Is(err, fs.ErrNotExist) && errors.Is(logErr, fs.ErrNotExist)
 	switch st := n.replica.Status(); {
@@ -183,10 +183,10 @@ type nodeDisk struct {
 // is left out: it confirms nothing, and its disk may be full of an outdated state and a snapshot.
 func peerDisks(st replica.Status) (all []nodeDisk) {
 	for _, p := range st.Peers {
-		i := slices.IndexFunc(st.Table.Seats, func(s seat.Member) bool { return s.ID == uint64(p.ID) })
+		i := slices.IndexFunc(st.Table.Members, func(s membership.Member) bool { return s.ID == uint64(p.ID) })
 		confirms := p.Up && !p.Behind && p.Disk.Room >= 0
 		if i >= 0 && confirms {
-			all = append(all, nodeDisk{st.Table.Seats[i].Name, p.Disk.Room})
+			all = append(all, nodeDisk{st.Table.Members[i].Name, p.Disk.Room})
 		}
 	}
 	return all

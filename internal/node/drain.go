@@ -39,10 +39,10 @@ type drainResponse struct {
 // Drain implements model.Drainer.
 func (n *Node) Drain(ctx context.Context, member string, undo bool) error {
 	st := n.replica.Status()
-	if member == "" || member == st.Seat {
+	if member == "" || member == st.MemberName {
 		return n.drainOwn(ctx, undo)
 	}
-	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == member })
+	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.MemberName == member })
 	if i < 0 {
 		return unreachableMember(&st, member)
 	}
@@ -93,20 +93,20 @@ func (n *Node) drainOwn(ctx context.Context, undo bool) error {
 	e, st := n.edge.Load(), n.replica.Status()
 	switch {
 	case e == nil:
-		return errNoEdge(st.Seat)
+		return errNoEdge(st.MemberName)
 	case n.stopRequested():
-		return fmt.Errorf("%s is stopping", st.Seat)
+		return fmt.Errorf("%s is stopping", st.MemberName)
 	case !undo && !e.isDraining():
 		e.countCheck(1)
 		defer e.countCheck(-1)
 		if !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return canTakeClients(p) && n.isStaying(ctx, p.ID) }) {
-			return fmt.Errorf("cannot drain %s: no other node can accept its clients", st.Seat)
+			return fmt.Errorf("cannot drain %s: no other node can accept its clients", st.MemberName)
 		}
 		if loss := n.lastingLoss(ctx); loss != "" {
-			return fmt.Errorf("cannot drain the master %s: %s", st.Seat, loss)
+			return fmt.Errorf("cannot drain the master %s: %s", st.MemberName, loss)
 		}
 		if err := e.checkBacklog(ctx); err != nil {
-			return fmt.Errorf("cannot drain %s: %w", st.Seat, err)
+			return fmt.Errorf("cannot drain %s: %w", st.MemberName, err)
 		}
 	}
 	e.setDraining(!undo)
@@ -200,7 +200,7 @@ func errNoEdge(member string) error {
 func unreachableMember(st *replica.Status, member string) error {
 	var names []string
 	for _, m := range members(*st) {
-		names = append(names, m.Seat)
+		names = append(names, m.MemberName)
 	}
 	if slices.Contains(names, member) {
 		return fmt.Errorf("%s is down or unreachable", member)

@@ -97,7 +97,7 @@ func TestDrainWaitsForBalancers(t *testing.T) {
 
 func edgeOf(st console.Status, member string) console.EdgeState {
 	for _, m := range st.Members {
-		if m.Seat == member {
+		if m.MemberName == member {
 			return m.Edge
 		}
 	}
@@ -184,7 +184,7 @@ func TestDrainFitsStopTimeout(t *testing.T) {
 }
 
 func TestUndrainedSuccessor(t *testing.T) {
-	peers := []replica.PeerStatus{{Seat: "ahead", Up: true, Match: 9}, {Seat: "behind", Up: true, Match: 8}, {Seat: "down", Match: 9}}
+	peers := []replica.PeerStatus{{MemberName: "ahead", Up: true, Match: 9}, {MemberName: "behind", Up: true, Match: 8}, {MemberName: "down", Match: 9}}
 	if got := undrainedSuccessor(peers); got != "" {
 		t.Errorf("without a drain, the successor is %q", got)
 	}
@@ -324,7 +324,7 @@ func TestDrainPublishesItsLoss(t *testing.T) {
 		}
 		for _, n := range all {
 			st := n.await("the node is drained", func(st console.Status) bool { return edgeOf(st, m.name) == console.EdgeDrained })
-			if !slices.ContainsFunc(st.Members, func(o console.Member) bool { return o.Seat == m.name && o.DrainDiscarded == unacknowledged }) {
+			if !slices.ContainsFunc(st.Members, func(o console.Member) bool { return o.MemberName == m.name && o.DrainDiscarded == unacknowledged }) {
 				t.Errorf("%s shows %+v, want %d discarded messages", n.name, st.Members, unacknowledged)
 			}
 		}

@@ -58,7 +58,7 @@ func startEdgesIn(t *testing.T, world World, flags map[string]string, clients ..
 	for _, m := range all {
 		m.await("all members are up and in service", func(st console.Status) bool {
 			return st.Ready && st.InService() && len(st.Members) == len(clients) && !slices.ContainsFunc(st.Members, func(o console.Member) bool {
-				return !o.Up || o.Learning || clients[slices.Index(addresses, o.Seat)] == config.ClientsAll && o.Edge != console.EdgeAccepting
+				return !o.Up || o.Learning || clients[slices.Index(addresses, o.MemberName)] == config.ClientsAll && o.Edge != console.EdgeAccepting
 			})
 		})
 	}

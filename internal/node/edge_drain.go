@@ -185,7 +185,7 @@ func undrainedSuccessor(peers []replica.PeerStatus) string {
 			best = p
 		}
 	}
-	return best.Seat
+	return best.MemberName
 }
 
 // disconnectClients ends the connections one by one, and waits until the clients have left. It

@@ -75,8 +75,8 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 	s.Edge = edgeState(own)
 	for i := range s.Members {
 		m, r := &s.Members[i], own
-		if m.Seat != st.Seat {
-			j := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == m.Seat })
+		if m.MemberName != st.MemberName {
+			j := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.MemberName == m.MemberName })
 			if j < 0 {
 				continue
 			}

@@ -83,7 +83,7 @@ func TestEveryProtocolThroughSlaves(t *testing.T) {
 		for _, c := range list.Items {
 			held[c.Node]++
 		}
-		return held[in.name] == 3 && held[out.name] == 1 && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Connections != held[m.Seat] })
+		return held[in.name] == 3 && held[out.name] == 1 && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Connections != held[m.MemberName] })
 	})
 	if c, err := client.Dial(ctx, "stomp://"+out.address, client.Options{Login: "ann", Passcode: "wrong", DialTimeout: pollTimeout}); err == nil {
 		c.Close()
@@ -179,12 +179,12 @@ func TestEdgePortInUse(t *testing.T) {
 
 func TestExpectedEdges(t *testing.T) {
 	holding := replica.Edge{Runs: true, Admitted: true}
-	st := &replica.Status{Seat: "own", Peers: []replica.PeerStatus{
-		{Seat: "holding", Up: true, Edge: holding},
-		{Seat: "silent", Up: true, Heard: timing.Timeout(edgeExpiry), Edge: holding},
-		{Seat: "down", Edge: holding},
-		{Seat: "closed", Up: true, Edge: replica.Edge{Runs: true}},
-		{Seat: "without an edge", Up: true},
+	st := &replica.Status{MemberName: "own", Peers: []replica.PeerStatus{
+		{MemberName: "holding", Up: true, Edge: holding},
+		{MemberName: "silent", Up: true, Heard: timing.Timeout(edgeExpiry), Edge: holding},
+		{MemberName: "down", Edge: holding},
+		{MemberName: "closed", Up: true, Edge: replica.Edge{Runs: true}},
+		{MemberName: "without an edge", Up: true},
 	}}
 	if got := expectedEdges(st, true); !slices.Equal(got, []string{"own", "holding"}) {
 		t.Errorf("the master waits for %v", got)
@@ -250,7 +250,7 @@ func TestEdgeAwaitsTheSuccessorOfATransfer(t *testing.T) {
 
 // An edge may write for one second after its last ping. Its messages must not be delivered elsewhere until then.
 func TestNewMasterWaitsForTheLeaseOfAPausedEdge(t *testing.T) {
-	paused := replica.PeerStatus{Seat: "paused", Up: true, Heard: timing.Timeout(time.Second), Edge: replica.Edge{Runs: true, Admitted: true}}
+	paused := replica.PeerStatus{MemberName: "paused", Up: true, Heard: timing.Timeout(time.Second), Edge: replica.Edge{Runs: true, Admitted: true}}
 	if got := expectedEdges(&replica.Status{Peers: []replica.PeerStatus{paused}}, false); len(got) != 1 {
 		t.Errorf("the master waits for %q", got)
 	}

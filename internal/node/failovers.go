@@ -67,7 +67,7 @@ func (n *Node) recordFailover(st *replica.Status) (downtime time.Duration, chang
 	if firstMaster || alreadyRecorded || n.cfg.Store.Election == config.Alone {
 		return 0, false
 	}
-	f := console.Failover{At: n.env.Now().UTC().Truncate(time.Millisecond), Term: st.Term, Master: st.Seat, Cause: console.CauseRestart}
+	f := console.Failover{At: n.env.Now().UTC().Truncate(time.Millisecond), Term: st.Term, Master: st.MemberName, Cause: console.CauseRestart}
 	downtime = n.env.Now().Sub(n.started)
 	if p, known := lastServing(predecessors, earlier); known {
 		d := departureOf(p, st.ID)

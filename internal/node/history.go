@@ -16,7 +16,7 @@ func (n *Node) PeerDiskRoom() map[string]int64 {
 	room := map[string]int64{}
 	for _, p := range n.replica.Status().Peers {
 		if p.Up && p.Reported && p.Disk.Room != -1 && p.Disk.Room != math.MaxInt64 { // neither failed nor unknown
-			room[p.Seat] = max(p.Disk.Room, 0)
+			room[p.MemberName] = max(p.Disk.Room, 0)
 		}
 	}
 	return room

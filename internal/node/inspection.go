@@ -41,7 +41,7 @@ func (n *Node) roundTrips() map[string]int64 {
 	all := map[string]int64{}
 	for _, p := range n.replica.Status().Peers {
 		if p.Up {
-			all[p.Seat] = n.replica.RoundTripTo(p.ID).Milliseconds()
+			all[p.MemberName] = n.replica.RoundTripTo(p.ID).Milliseconds()
 		}
 	}
 	return all

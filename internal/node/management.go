@@ -76,7 +76,7 @@ func (m *management) reserve() bool {
 // serve answers the request of a connected member. The member vouches for the caller.
 func (m *management) serve(member string, conn net.Conn) {
 	n := m.n
-	if !slices.ContainsFunc(members(n.replica.Status()), func(o console.Member) bool { return o.Up && o.Seat == member }) {
+	if !slices.ContainsFunc(members(n.replica.Status()), func(o console.Member) bool { return o.Up && o.MemberName == member }) {
 		return
 	}
 	if !m.reserve() {
@@ -126,11 +126,11 @@ func (m *management) dialOnce(ctx context.Context, member string) (stream net.Co
 			return nil, !quorumLost(st), errors.New("no master is elected")
 		}
 	}
-	if member == st.Seat && !toMaster {
+	if member == st.MemberName && !toMaster {
 		return nil, false, nil
 	}
 	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool {
-		return p.Up && (toMaster && p.ID == st.Leader || !toMaster && p.Seat == member)
+		return p.Up && (toMaster && p.ID == st.Leader || !toMaster && p.MemberName == member)
 	})
 	if i < 0 && !toMaster {
 		return nil, false, unreachableMember(&st, member)
@@ -144,7 +144,7 @@ func (m *management) dialOnce(ctx context.Context, member string) (stream net.Co
 		return nil, electing, fmt.Errorf("%w, and no master is known: %s", console.ErrNotMaster, s.Reason)
 	}
 	p := &st.Peers[i]
-	name := p.Seat
+	name := p.MemberName
 	if toMaster {
 		name = "the master " + name
 	}
@@ -166,7 +166,7 @@ func (m *management) open(ctx context.Context, p *replica.PeerStatus, toMaster b
 		m.streams.Add(-1)
 		return nil, err
 	}
-	stream := m.watch(p.Seat, conn)
+	stream := m.watch(p.MemberName, conn)
 	inTime := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	var greeting [1]byte
 	switch _, err = io.ReadFull(stream, greeting[:]); {

@@ -33,7 +33,7 @@ func TestManagementThroughSlaves(t *testing.T) {
 		n.await("it knows all members", func(st console.Status) bool {
 			known := 0
 			for _, m := range st.Members {
-				if m.Version == "test" && (m.Seat != first.name || strings.Contains(m.ClientURLs, first.sources.Flags["stomp"])) {
+				if m.Version == "test" && (m.MemberName != first.name || strings.Contains(m.ClientURLs, first.sources.Flags["stomp"])) {
 					known++
 				}
 			}
@@ -131,7 +131,7 @@ func TestTokenlessDiagnostics(t *testing.T) {
 }
 
 func TestRejoinedMemberKeepsItsStore(t *testing.T) {
-	st := replica.Status{Peers: []replica.PeerStatus{{Seat: "a", Address: "a:2", Up: true}, {Seat: "b", Address: "b:1"}}}
+	st := replica.Status{Peers: []replica.PeerStatus{{MemberName: "a", Address: "a:2", Up: true}, {MemberName: "b", Address: "b:1"}}}
 	if !rejoined(&st, "a", "a:1") || !rejoined(&st, "old", "a:2") || rejoined(&st, "b", "b:1") {
 		t.Error("only a connected member has rejoined")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -221,7 +221,7 @@ func (n *Node) brokerID() string {
 		return ""
 	}
 	name := n.cfg.BrokerName
-	return fmt.Sprintf("ID:%s-%d-%013d-0:1", name, uint16(crc32.ChecksumIEEE([]byte(name))), seat.Family(table.Cluster))
+	return fmt.Sprintf("ID:%s-%d-%013d-0:1", name, uint16(crc32.ChecksumIEEE([]byte(name))), membership.Family(table.Cluster))
 }
 
 // recoveryID returns the ID of a cluster that was restored, recovered or promoted, and otherwise "".
@@ -229,7 +229,7 @@ func (n *Node) recoveryID() string {
 	if n.replica == nil {
 		return ""
 	}
-	if table := n.replica.Status().Table; table != nil && seat.Chosen(table.Cluster) {
+	if table := n.replica.Status().Table; table != nil && membership.Chosen(table.Cluster) {
 		return fmt.Sprintf("%x", table.Cluster)
 	}
 	return ""

@@ -63,11 +63,11 @@ func (n *Node) planEdges(st *replica.Status) edgePlan {
 // no connections to resume, because that node may need a long time to catch up.
 func expectedEdges(st *replica.Status, own bool) (members []string) {
 	if own {
-		members = append(members, st.Seat)
+		members = append(members, st.MemberName)
 	}
 	for _, p := range st.Peers {
 		if p.Up && p.Heard < timing.Timeout(edgeExpiry) && p.Edge.Admitted {
-			members = append(members, p.Seat)
+			members = append(members, p.MemberName)
 		}
 	}
 	return members
@@ -185,7 +185,7 @@ func awaitCatchUp(ctx context.Context, status func() replica.Status, backlogs ma
 		var late int64
 		var missing wal.Index
 		for _, p := range status().Peers {
-			if n := backlogs[p.Seat]; n > 0 && (p.Match < end || !p.Up || p.Heard >= timing.Timeout(edgeSilence)) {
+			if n := backlogs[p.MemberName]; n > 0 && (p.Match < end || !p.Up || p.Heard >= timing.Timeout(edgeSilence)) {
 				late, missing = late+n, missing+end-min(p.Match, end)
 			}
 		}

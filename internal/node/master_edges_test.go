@@ -23,7 +23,7 @@ func TestTransferWaitsForSlavesWithBacklogs(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			late := awaitCatchUp(t.Context(), func() replica.Status {
-				return replica.Status{Applied: 16, Peers: []replica.PeerStatus{{Seat: "a", Up: true, Match: wal.Index(time.Since(began) / timing.Timeout(c.perEntry))}}}
+				return replica.Status{Applied: 16, Peers: []replica.PeerStatus{{MemberName: "a", Up: true, Match: wal.Index(time.Since(began) / timing.Timeout(c.perEntry))}}}
 			}, map[string]int64{"a": c.backlog})
 			if took := time.Since(began); late != c.late || took != timing.Timeout(c.waits) {
 				t.Errorf("%s: %d messages are late after %v", name, late, took)

@@ -71,7 +71,7 @@ func (n *Node) replaceMember(ctx context.Context, name string) (string, error) {
 	s := st.Table.Named(name)
 	if s == nil {
 		var names []string
-		for _, s := range st.Table.Seats {
+		for _, s := range st.Table.Members {
 			names = append(names, s.Name)
 		}
 		return "", fmt.Errorf("unknown node %q: the members are %s", name, strings.Join(names, ", "))

@@ -40,7 +40,7 @@ func (n *Node) approveKey(ctx context.Context, fingerprint string, approved bool
 		return "the key " + key.String() + " is not approved", nil
 	}
 	if i := slices.IndexFunc(st.Applicants, func(a replica.Applicant) bool { return a.Key == key }); i >= 0 {
-		return fmt.Sprintf("approved the key of %s: that node can now join the cluster", st.Applicants[i].Seat), nil
+		return fmt.Sprintf("approved the key of %s: that node can now join the cluster", st.Applicants[i].MemberName), nil
 	}
 	return "approved the key " + key.String() + ": the node that has it can join the cluster", nil
 }
@@ -49,15 +49,15 @@ func (n *Node) approveKey(ctx context.Context, fingerprint string, approved bool
 func (n *Node) addKeys(s *console.Status, st *replica.Status) {
 	s.Key = st.Key.String()
 	for _, a := range st.Applicants {
-		s.Applicants = append(s.Applicants, console.Applicant{Seat: a.Seat, Address: a.Address, Key: a.Key.String()})
-		s.Notes = append(s.Notes, fmt.Sprintf("%.100q is waiting to join the cluster. If quorate cluster status on that node shows the same key, run: quorate cluster approve %s", a.Seat, a.Key))
+		s.Applicants = append(s.Applicants, console.Applicant{MemberName: a.MemberName, Address: a.Address, Key: a.Key.String()})
+		s.Notes = append(s.Notes, fmt.Sprintf("%.100q is waiting to join the cluster. If quorate cluster status on that node shows the same key, run: quorate cluster approve %s", a.MemberName, a.Key))
 	}
 	if st.Table == nil || st.Table.Trust == nil {
 		s.Notes = append(s.Notes, n.openClusterNotes(st)...)
 		return
 	}
 	for i := range s.Members {
-		if m := st.Table.Named(s.Members[i].Seat); m != nil && !st.Table.Trust.KeyOf(m.ID).IsZero() {
+		if m := st.Table.Named(s.Members[i].MemberName); m != nil && !st.Table.Trust.KeyOf(m.ID).IsZero() {
 			s.Members[i].Key = st.Table.Trust.KeyOf(m.ID).String()
 		}
 	}

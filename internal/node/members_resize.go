@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/election"
 	"github.com/quorate/quorate/internal/cluster/election/zookeeper"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -34,7 +34,7 @@ func replicaLimits(cfg *config.Config) replica.Limits {
 }
 
 // effectiveStoreConfig returns the store configuration with the actual cluster size from t.
-func (n *Node) effectiveStoreConfig(t *seat.Table) config.Store {
+func (n *Node) effectiveStoreConfig(t *membership.Table) config.Store {
 	s := n.cfg.Store
 	if t != nil {
 		s.Replicas = t.Replicas
@@ -53,7 +53,7 @@ func (n *Node) checkStandalone() error {
 		return nil
 	}
 	var names []string
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		names = append(names, s.Name)
 	}
 	return fmt.Errorf("the store in %s belongs to a cluster of %d nodes (%s), and %w: start it with the same peers or zkAddress as before. "+
@@ -79,7 +79,7 @@ func (n *Node) whyAlone(st *replica.Status) string {
 	}
 	var names []string
 	for _, s := range st.Strangers {
-		names = append(names, s.Seat)
+		names = append(names, s.MemberName)
 	}
 	dir := n.cfg.Store.Dir
 	return fmt.Sprintf("this node and %s each have their own messages, but a cluster can start from only one store. "+
@@ -102,11 +102,11 @@ func whyChosen(st *replica.Status) string {
 	var former, waiting, other []string
 	for _, s := range st.Strangers {
 		if s.Kin && s.Waiting {
-			waiting = append(waiting, s.Seat)
+			waiting = append(waiting, s.MemberName)
 		} else if s.Kin {
-			former = append(former, s.Seat)
+			former = append(former, s.MemberName)
 		} else {
-			other = append(other, s.Seat)
+			other = append(other, s.MemberName)
 		}
 	}
 	switch {
@@ -168,8 +168,8 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 func (n *Node) otherClusterNotes(st *replica.Status) (notes []string) {
 	undecided := false
 	for _, s := range st.Strangers {
-		if !rejoined(st, s.Seat, s.Address) && !n.unrelated(s) {
-			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster", s.Seat, s.Address))
+		if !rejoined(st, s.MemberName, s.Address) && !n.unrelated(s) {
+			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster", s.MemberName, s.Address))
 			undecided = undecided || !s.Settled
 		}
 	}
@@ -194,7 +194,7 @@ func (n *Node) unrelated(s replica.Stranger) bool {
 // rejoined reports whether a connected peer has the name or the address of a node that was refused. The
 // advice to move that node's store away would now hit a good store.
 func rejoined(st *replica.Status, name, address string) bool {
-	return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && (p.Seat == name || p.Address == address) })
+	return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && (p.MemberName == name || p.Address == address) })
 }
 
 // joiningMembers returns the learners that are catching up to become additional members.
@@ -206,7 +206,7 @@ func joiningMembers(st *replica.Status) []console.Member {
 		}
 		for _, p := range st.Peers {
 			if p.ID == id {
-				ms = append(ms, console.Member{Seat: p.Seat, Address: p.Address, Up: p.Up, Learning: true, Position: uint64(p.Match),
+				ms = append(ms, console.Member{MemberName: p.MemberName, Address: p.Address, Up: p.Up, Learning: true, Position: uint64(p.Match),
 					Role: console.Slave, Obstacle: p.Obstacle, Lag: uint64(st.LastIndex - min(p.Match, st.LastIndex))})
 			}
 		}

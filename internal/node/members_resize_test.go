@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/election"
 	"github.com/quorate/quorate/internal/cluster/election/zookeeper"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -67,7 +67,7 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 // refound makes a stopped store the start of a new cluster, as a restore does.
 func refound(t *testing.T, dir string) {
 	t.Helper()
-	identity, err := seat.LoadIdentity(vfs.Default, dir)
+	identity, err := membership.LoadIdentity(vfs.Default, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestLogOfRestoredNodeIsStale(t *testing.T) {
 // from whyChosen must not claim that nothing was lost.
 func TestWhyChosen(t *testing.T) {
 	for kin, want := range map[bool]string{true: "may have messages that they lack", false: "does not have its messages"} {
-		if got := whyChosen(&replica.Status{Strangers: []replica.Stranger{{Seat: "b", Kin: kin}}}); !strings.Contains(got, want) {
+		if got := whyChosen(&replica.Status{Strangers: []replica.Stranger{{MemberName: "b", Kin: kin}}}); !strings.Contains(got, want) {
 			t.Errorf("Kin = %v: got %s", kin, got)
 		}
 	}
@@ -135,7 +135,7 @@ func (oneMember) Members() []zookeeper.Member {
 
 func TestOtherClusterNotes(t *testing.T) {
 	n := &Node{driver: oneMember{}}
-	notes := n.otherClusterNotes(&replica.Status{Strangers: []replica.Stranger{{ID: 1, Seat: "a", Address: "a:1"}, {ID: 2, Seat: "unrelated"}}})
+	notes := n.otherClusterNotes(&replica.Status{Strangers: []replica.Stranger{{ID: 1, MemberName: "a", Address: "a:1"}, {ID: 2, MemberName: "unrelated"}}})
 	if len(notes) != 2 || notes[0] != "a at a:1 has the store of another cluster" || !strings.Contains(notes[1], "compare their queues") {
 		t.Errorf("got %q", notes)
 	}

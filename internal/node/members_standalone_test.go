@@ -25,7 +25,7 @@ func TestStandaloneNodeAcceptsNoPeer(t *testing.T) {
 	t.Parallel()
 	n := runNode(t, World{}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0"}})
 	n.awaitReady()
-	hello := link.Hello{ID: 1, Incarnation: 1, Seat: "peer"}
+	hello := link.Hello{ID: 1, Incarnation: 1, MemberName: "peer"}
 	peer := link.New(link.Config{Self: func() link.Hello { return hello }, Network: link.TCP{}, Bind: "127.0.0.1:0", Handler: idlePeer{}})
 	if _, err := peer.Listen(); err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ func (n *Node) historyPeers() (peers []history.Peer) {
 	if st.Table == nil {
 		return nil
 	}
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		if id := replica.ID(s.ID); !s.Vacant && id != st.ID {
 			peers = append(peers, history.Peer{Name: s.Name, Dial: func(ctx context.Context) (io.ReadWriteCloser, error) {
 				return n.replica.OpenStream(ctx, id, streamHistory)

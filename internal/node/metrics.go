@@ -54,7 +54,7 @@ func masterOf(st *replica.Status) string {
 // memberName returns the name of the member with an id, or "" if there is none.
 func memberName(st *replica.Status, id replica.ID) string {
 	if st.Table != nil {
-		for _, s := range st.Table.Seats {
+		for _, s := range st.Table.Members {
 			if replica.ID(s.ID) == id {
 				return s.Name
 			}

@@ -307,7 +307,7 @@ func (n *Node) open() error {
 		return fmt.Errorf("open the temporary store in %s: %w", s.Dir, err)
 	}
 	n.replica, err = n.env.OpenReplica(replica.Config{
-		Dir: s.Dir, Seat: s.MemberName(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
+		Dir: s.Dir, MemberName: s.MemberName(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: replicationToken(s), Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Streams: n.streamHandlers(), Machine: n.store, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/console"
 )
 
@@ -71,7 +71,7 @@ func (n *Node) addPreference(s *console.Status, st *replica.Status) {
 	suspended := membersWith(st, replica.PreferenceSuspended)
 	preferred := append(membersWith(st, replica.Preferred), suspended...)
 	for i := range s.Members {
-		s.Members[i].Preferred = slices.Contains(preferred, s.Members[i].Seat)
+		s.Members[i].Preferred = slices.Contains(preferred, s.Members[i].MemberName)
 	}
 	if len(preferred) > 1 {
 		s.Notes = append(s.Notes, fmt.Sprintf("several nodes are preferred as master (%s): any of them keeps leadership", strings.Join(preferred, ", ")))
@@ -89,9 +89,9 @@ func (n *Node) addPreference(s *console.Status, st *replica.Status) {
 
 // namesNoMember reports whether the setting store.preferred is a name that the membership table
 // lacks. With ZooKeeper, the configuration does not list the members, so its check cannot tell.
-func namesNoMember(preferred string, table *seat.Table) bool {
+func namesNoMember(preferred string, table *membership.Table) bool {
 	if table == nil || !strings.Contains(preferred, ":") { // the values true and false have no port
 		return false
 	}
-	return !slices.ContainsFunc(table.Seats, func(s seat.Member) bool { return s.Name == preferred })
+	return !slices.ContainsFunc(table.Members, func(s membership.Member) bool { return s.Name == preferred })
 }

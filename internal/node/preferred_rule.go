@@ -75,7 +75,7 @@ func (r *preferenceRule) decide(st *replica.Status, serving bool, now time.Durat
 			r.notBefore = max(r.notBefore, now+r.interval())
 		}
 		if why := cmp.Or(nodeObstacle(st, p), clusterObstacle(st)); why != "" {
-			delay = p.Seat + ": " + why
+			delay = p.MemberName + ": " + why
 			continue
 		}
 		since, ok := previous[p.ID]
@@ -90,15 +90,15 @@ func (r *preferenceRule) decide(st *replica.Status, serving bool, now time.Durat
 		return transferDecision{delay: delay}
 	}
 	if due := max(r.healthySince[best.ID]+r.times.settle, r.notBefore); now < due {
-		return transferDecision{delay: fmt.Sprintf("%s: the transfer is due in %v", best.Seat, (due - now).Round(time.Second))}
+		return transferDecision{delay: fmt.Sprintf("%s: the transfer is due in %v", best.MemberName, (due - now).Round(time.Second))}
 	}
 	if r.loss != nil {
 		if why := r.loss(st); why != "" {
-			return transferDecision{delay: best.Seat + ": " + why}
+			return transferDecision{delay: best.MemberName + ": " + why}
 		}
 	}
 	r.notBefore = now + r.interval()
-	return transferDecision{transferTo: best.Seat}
+	return transferDecision{transferTo: best.MemberName}
 }
 
 // failed records a failed attempt, and returns the time until the next one.
@@ -169,11 +169,11 @@ func clusterObstacle(st *replica.Status) string {
 // given preference.
 func membersWith(st *replica.Status, preference replica.Preference) (names []string) {
 	if st.Preference == preference {
-		names = append(names, st.Seat)
+		names = append(names, st.MemberName)
 	}
 	for _, p := range st.Peers {
 		if p.Up && p.Preference == preference {
-			names = append(names, p.Seat)
+			names = append(names, p.MemberName)
 		}
 	}
 	slices.Sort(names)

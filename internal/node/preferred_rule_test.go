@@ -21,9 +21,9 @@ type preferenceScene struct {
 
 func newPreferenceScene() *preferenceScene {
 	s := &preferenceScene{rule: preferenceRule{times: defaultPreferenceTimes}}
-	s.st = replica.Status{ID: 1, Seat: "a", Role: replica.Leader, Leader: 1, Term: 1}
+	s.st = replica.Status{ID: 1, MemberName: "a", Role: replica.Leader, Leader: 1, Term: 1}
 	for i, name := range []string{"b", "c"} {
-		s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: replica.ID(i + 2), Seat: name, Up: true, Leader: 1, Disk: replica.Disk{Room: 1}})
+		s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: replica.ID(i + 2), MemberName: name, Up: true, Leader: 1, Disk: replica.Disk{Room: 1}})
 	}
 	s.b, s.c = &s.st.Peers[0], &s.st.Peers[1]
 	s.b.Preference = replica.Preferred

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -33,7 +33,7 @@ func TestPreferredMaster(t *testing.T) {
 	expectTransfer(t, preferred.transferTo(t.Context(), other.name, false))
 	preferred.await("leadership returns", func(st console.Status) bool { return st.Role == console.Master && st.Term > term })
 	other.await("a slave shows the preferred node", func(st console.Status) bool {
-		return len(st.Members) == 3 && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Preferred != (m.Seat == preferred.name) })
+		return len(st.Members) == 3 && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Preferred != (m.MemberName == preferred.name) })
 	})
 
 	promote(other, all)
@@ -43,7 +43,7 @@ func TestPreferredMaster(t *testing.T) {
 }
 
 func TestPreferredNameIsNoMember(t *testing.T) {
-	st := replica.Status{Table: &seat.Table{Seats: []seat.Member{{Name: "127.0.0.1:61619"}}}}
+	st := replica.Status{Table: &membership.Table{Members: []membership.Member{{Name: "127.0.0.1:61619"}}}}
 	for preferred, want := range map[string]int{"true": 0, "false": 0, "127.0.0.1:61619": 0, "localhost:61619": 1} {
 		n := &Node{cfg: &config.Config{}}
 		n.cfg.Store.Preferred = preferred

@@ -134,7 +134,7 @@ func (n *Node) recordProtections(ctx context.Context, term uint64) error {
 // census counts the members with and without k. own are this node's protections. The count is not
 // complete while a connected member has not reported.
 func census(st *replica.Status, own protection.Set, k protection.Kind) (c protection.Census, complete bool) {
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		has, known := own, true
 		i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.ID == replica.ID(s.ID) })
 		if i >= 0 {
@@ -195,7 +195,7 @@ func (n *Node) leaveToProtected(ctx context.Context, st *replica.Status) {
 		if !mayServe || n.replica.CanTransfer(p.ID) != nil {
 			continue
 		}
-		n.log.Info("Transferring leadership to a node that has the required "+n.required().String(), "node", p.Seat)
+		n.log.Info("Transferring leadership to a node that has the required "+n.required().String(), "node", p.MemberName)
 		err := n.replica.Transfer(ctx, p.ID)
 		if err == nil || ctx.Err() != nil {
 			return

@@ -124,7 +124,7 @@ func TestNodeWithoutLoginsServesNoClients(t *testing.T) {
 
 func memberNamed(st console.Status, name string) console.Member {
 	for _, m := range st.Members {
-		if m.Seat == name {
+		if m.MemberName == name {
 			return m
 		}
 	}

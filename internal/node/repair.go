@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/scrub"
@@ -131,15 +131,15 @@ func (n *Node) repairPeers() (peers []store.Peer) {
 
 // repairSources returns the members, the learners that have caught up, and the master. The table may not list the
 // master before the log is replayed, and the replay may wait for the repair.
-func repairSources(st *replica.Status) []seat.Member {
-	all := slices.Clone(st.Table.Seats)
+func repairSources(st *replica.Status) []membership.Member {
+	all := slices.Clone(st.Table.Members)
 	for _, p := range st.Peers {
 		if slices.Contains(st.Learners, p.ID) && follows(&p, st) && p.Founded && !p.Behind {
-			all = append(all, seat.Member{ID: uint64(p.ID)})
+			all = append(all, membership.Member{ID: uint64(p.ID)})
 		}
 	}
-	if !slices.ContainsFunc(all, func(s seat.Member) bool { return s.ID == uint64(st.Leader) }) {
-		all = append(all, seat.Member{Name: masterName(*st), ID: uint64(st.Leader)})
+	if !slices.ContainsFunc(all, func(s membership.Member) bool { return s.ID == uint64(st.Leader) }) {
+		all = append(all, membership.Member{Name: masterName(*st), ID: uint64(st.Leader)})
 	}
 	return all
 }
@@ -277,7 +277,7 @@ func (n *Node) logOverflows(st *replica.Status) bool {
 // A master first transfers leadership to an intact slave, even if the cluster cannot spare it yet: a
 // node that is behind may need a snapshot from that slave.
 func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
-	needed := quorumWithout(st, st.Seat)
+	needed := quorumWithout(st, st.MemberName)
 	if needed != nil && st.Role != replica.Leader {
 		return needed
 	}
@@ -293,10 +293,10 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 	}
 	if st.Role != replica.Leader {
 		err := intact(st.Leader)
-		return errors.Join(err, quorumWithout(new(n.replica.Status()), st.Seat))
+		return errors.Join(err, quorumWithout(new(n.replica.Status()), st.MemberName))
 	}
 	for _, p := range st.Peers {
-		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(acceptingLoss(ctx), p.Seat, false) == nil {
+		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(acceptingLoss(ctx), p.MemberName, false) == nil {
 			return errCheckAgain
 		}
 	}
@@ -315,7 +315,7 @@ func quorumWithout(st *replica.Status, member string) error {
 		return nil
 	}
 	working := 0
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		works := func(p replica.PeerStatus) bool {
 			return uint64(p.ID) == s.ID && follows(&p, st) && !p.Behind && !p.Damaged
 		}
@@ -323,7 +323,7 @@ func quorumWithout(st *replica.Status, member string) error {
 			working++
 		}
 	}
-	if size := len(st.Table.Seats); working == 0 || size > 2 && working <= size/2 {
+	if size := len(st.Table.Members); working == 0 || size > 2 && working <= size/2 {
 		return errors.New("the cluster would have no quorum without this node")
 	}
 	return nil

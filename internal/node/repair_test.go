@@ -264,7 +264,7 @@ func (n *testNode) awaitFollower(other *testNode) {
 	eventually(n.t, "the other node has caught up", func() bool {
 		st := n.replica.Status()
 		return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool {
-			return p.Seat == other.cfg.Store.MemberName() && follows(&p, &st) && p.Founded && !p.Behind && p.Match == st.LastIndex
+			return p.MemberName == other.cfg.Store.MemberName() && follows(&p, &st) && p.Founded && !p.Behind && p.Match == st.LastIndex
 		})
 	})
 }

@@ -171,8 +171,10 @@ func (n *Node) addIntegrity(s *console.Status, st *replica.Status) {
 		s.Notes = append(s.Notes, "this node has damaged data: "+d.Problem)
 	}
 	for i, m := range s.Members {
-		s.Members[i].Damaged = m.Seat == st.Seat && s.Damage.Problem != "" ||
-			slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Seat == m.Seat && p.Up && (p.Damaged || p.Unrepaired) })
+		s.Members[i].Damaged = m.MemberName == st.MemberName && s.Damage.Problem != "" ||
+			slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool {
+				return p.MemberName == m.MemberName && p.Up && (p.Damaged || p.Unrepaired)
+			})
 	}
 	if s.Integrity = n.checks.get(); s.Integrity.Differs() {
 		s.Notes = append(s.Notes, s.Integrity.Verification.String())

@@ -81,6 +81,6 @@ func untrustedSiteNote(others []standby.Leader, errs []error) string {
 
 // isSplitBrain reports whether two statuses come from different clusters that both have a master.
 func isSplitBrain(own, remote console.Status) bool {
-	member := slices.ContainsFunc(own.Members, func(m console.Member) bool { return m.Seat == remote.Node })
+	member := slices.ContainsFunc(own.Members, func(m console.Member) bool { return m.MemberName == remote.Node })
 	return own.Master != "" && remote.Master != "" && !member
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestIsSplitBrain(t *testing.T) {
-	own := console.Status{Master: "a", Members: []console.Member{{Seat: "a"}, {Seat: "b"}}}
+	own := console.Status{Master: "a", Members: []console.Member{{MemberName: "a"}, {MemberName: "b"}}}
 	for name, c := range map[string]struct {
 		remote console.Status
 		want   bool

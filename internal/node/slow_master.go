@@ -45,7 +45,7 @@ func (r *slowMasterRule) decide(st *replica.Status, loss func() string, now time
 	best := slices.MaxFunc(able, func(a, b replica.PeerStatus) int {
 		return cmp.Or(cmp.Compare(a.Weight, b.Weight), cmp.Compare(b.Flush, a.Flush))
 	})
-	return transferDecision{transferTo: best.Seat}
+	return transferDecision{transferTo: best.MemberName}
 }
 
 // transferLoss describes the messages that a planned transfer would discard now, or returns "".
@@ -74,12 +74,12 @@ func describeLoss(st *replica.Status, handoverSize func() (int64, bool)) string 
 // leaveSlowDisk executes a decision of the slowMasterRule.
 func (n *Node) leaveSlowDisk(ctx context.Context, st *replica.Status, d transferDecision) {
 	if old := n.slowMasterDelay.Swap(&d.delay); d.delay != "" && (old == nil || *old != d.delay) {
-		n.log.Warn("This master is slow, but keeps leadership", "node", st.Seat, "reason", st.Hindered, "because", d.delay)
+		n.log.Warn("This master is slow, but keeps leadership", "node", st.MemberName, "reason", st.Hindered, "because", d.delay)
 	}
 	if d.transferTo == "" {
 		return
 	}
-	n.log.Warn("This master is slow: transferring leadership", "node", st.Seat, "reason", st.Hindered, "to", d.transferTo)
+	n.log.Warn("This master is slow: transferring leadership", "node", st.MemberName, "reason", st.Hindered, "to", d.transferTo)
 	if st.Unfit == "" { // another reason may last longer
 		n.replica.SetUnfit(st.Hindered, ineligibleFor)
 	}
@@ -94,7 +94,7 @@ func (n *Node) leaveSlowDisk(ctx context.Context, st *replica.Status, d transfer
 func (n *Node) addSlowDisks(s *console.Status) {
 	for _, m := range s.Members {
 		if m.Slow {
-			s.Notes = append(s.Notes, fmt.Sprintf("the disk of %s is much slower than the others: a log write takes %d ms", m.Seat, m.Flush/1000))
+			s.Notes = append(s.Notes, fmt.Sprintf("the disk of %s is much slower than the others: a log write takes %d ms", m.MemberName, m.Flush/1000))
 		}
 	}
 	if delay := n.slowMasterDelay.Load(); delay != nil && *delay != "" {

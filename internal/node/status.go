@@ -35,7 +35,7 @@ func (n *Node) Status() console.Status {
 	store := n.effectiveStoreConfig(st.Table)
 	s := console.Status{
 		Broker: n.cfg.BrokerName, Version: n.version, PID: os.Getpid(), Started: n.started,
-		Node: st.Seat, Election: string(n.cfg.Store.Election), Replicas: store.Replicas,
+		Node: st.MemberName, Election: string(n.cfg.Store.Election), Replicas: store.Replicas,
 		ConfiguredReplicas: n.cfg.Store.Replicas, Quorum: store.Quorum(), Guarantee: store.Guarantee(),
 		Term: st.Term, Position: uint64(st.LastIndex), Committed: uint64(st.Commit), Applied: uint64(st.Applied),
 	}
@@ -52,10 +52,10 @@ func (n *Node) Status() console.Status {
 	s.Members, s.LastTransfer = members(st), n.lastTransfer.Load()
 	for _, m := range s.Members {
 		if m.Role == console.Master {
-			s.Master = m.Seat
+			s.Master = m.MemberName
 		}
 		if m.Diverged {
-			s.Notes = append(s.Notes, "the store of "+m.Seat+" has diverged and may have confirmed messages that the cluster lacks: keep it, and see quorate store salvage --help")
+			s.Notes = append(s.Notes, "the store of "+m.MemberName+" has diverged and may have confirmed messages that the cluster lacks: keep it, and see quorate store salvage --help")
 		}
 	}
 	for _, t := range n.cfg.Transports {
@@ -145,8 +145,8 @@ func members(st replica.Status) []console.Member {
 	}
 	last := st.LastIndex
 	var ms []console.Member
-	for _, s := range st.Table.Seats {
-		m := console.Member{Seat: s.Name, Address: s.Address, Vacant: s.Vacant, Learning: s.Learner != 0 || st.Joining != 0 && replica.ID(s.ID) == st.Joining}
+	for _, s := range st.Table.Members {
+		m := console.Member{MemberName: s.Name, Address: s.Address, Vacant: s.Vacant, Learning: s.Learner != 0 || st.Joining != 0 && replica.ID(s.ID) == st.Joining}
 		id := replica.ID(s.ID)
 		if id == st.ID {
 			m.Up, m.Position, m.Unfit, m.Obstacle = true, uint64(last), st.Unfit, st.Obstacle
@@ -183,7 +183,7 @@ func members(st replica.Status) []console.Member {
 		ms = append(ms, m)
 	}
 	ms = append(ms, joiningMembers(&st)...)
-	slices.SortFunc(ms, func(a, b console.Member) int { return strings.Compare(a.Seat, b.Seat) })
+	slices.SortFunc(ms, func(a, b console.Member) int { return strings.Compare(a.MemberName, b.MemberName) })
 	return ms
 }
 
@@ -225,7 +225,7 @@ func connectedMembers(st replica.Status) (up int, missing []string) {
 			linked[uint64(p.ID)] = true
 		}
 	}
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		if linked[s.ID] {
 			up++
 		} else {

@@ -67,7 +67,7 @@ func (n *Node) addConfigMismatches(s *console.Status, st *replica.Status) {
 	own := n.fingerprint.String()
 	for _, p := range st.Peers {
 		if parts := differingParts(own, p.Settings); p.Up && len(parts) > 0 {
-			s.ConfigMismatches = append(s.ConfigMismatches, console.ConfigMismatch{Node: p.Seat, Parts: parts})
+			s.ConfigMismatches = append(s.ConfigMismatches, console.ConfigMismatch{Node: p.MemberName, Parts: parts})
 		}
 	}
 	slices.SortFunc(s.ConfigMismatches, func(a, b console.ConfigMismatch) int { return strings.Compare(a.Node, b.Node) })

@@ -117,9 +117,9 @@ func reportedURLs(st *replica.Status, p *replica.PeerStatus) string {
 func (n *Node) addReports(s *console.Status, st *replica.Status) {
 	for i := range s.Members {
 		m := &s.Members[i]
-		if m.Seat == st.Seat {
+		if m.MemberName == st.MemberName {
 			m.Version, m.ClientURLs = n.version, strings.Join(n.connectorURLs(n.cfg.Store.Hostname), " ")
-		} else if j := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == m.Seat }); j >= 0 {
+		} else if j := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.MemberName == m.MemberName }); j >= 0 {
 			m.Version, m.ClientURLs = reported(st.Peers[j].Settings, partVersion), reportedURLs(st, &st.Peers[j])
 		}
 	}

@@ -81,7 +81,7 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 		return whyEmpty(st)
 	case !quorumLost(*st):
 		if i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Damaged }); i >= 0 {
-			return st.Peers[i].Seat + " reports: " + st.Peers[i].WhyUnfit
+			return st.Peers[i].MemberName + " reports: " + st.Peers[i].WhyUnfit
 		}
 		return "an election is in progress"
 	}
@@ -118,9 +118,9 @@ func whyEmpty(st *replica.Status) string {
 		case !p.Up || !p.Founded:
 		case !p.Reported: // its role is unknown, so it may be the master
 		case p.Role == replica.Leader:
-			return "waiting for the master, " + p.Seat + ", to add this node to the cluster"
+			return "waiting for the master, " + p.MemberName + ", to add this node to the cluster"
 		default:
-			holders = append(holders, p.Seat)
+			holders = append(holders, p.MemberName)
 		}
 	}
 	if len(holders) == 0 {
@@ -134,9 +134,9 @@ func whyEmpty(st *replica.Status) string {
 // but without their store.
 func membersWithoutStore(st *replica.Status) []string {
 	var names []string
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		for _, p := range st.Peers {
-			if p.Up && !p.Founded && uint64(p.ID) != s.ID && strings.EqualFold(p.Seat, s.Name) {
+			if p.Up && !p.Founded && uint64(p.ID) != s.ID && strings.EqualFold(p.MemberName, s.Name) {
 				names = append(names, s.Name)
 			}
 		}

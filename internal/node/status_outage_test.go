@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 )
 
 // An outage that lasts longer than an election is logged as a warning, with the missing nodes and
 // advice. Its end is logged too.
 func TestOutage(t *testing.T) {
-	table := &seat.Table{Replicas: 3, Seats: []seat.Member{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
+	table := &membership.Table{Replicas: 3, Members: []membership.Member{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
 	up := func(id replica.ID, name string, founded bool) replica.PeerStatus {
-		return replica.PeerStatus{ID: id, Seat: name, Up: true, Reported: true, Founded: founded}
+		return replica.PeerStatus{ID: id, MemberName: name, Up: true, Reported: true, Founded: founded}
 	}
 	for name, c := range map[string]struct {
 		status replica.Status
@@ -36,7 +36,7 @@ func TestOutage(t *testing.T) {
 			replica.Status{ID: 20, Peers: []replica.PeerStatus{up(1, "a:1", true), up(30, "c:1", false)}},
 			[]string{"a:1 has the messages", "check that its disk is mounted"}},
 		"a node with a store has not reported its role": {
-			replica.Status{ID: 20, Peers: []replica.PeerStatus{{ID: 1, Seat: "a:1", Up: true, Founded: true}}},
+			replica.Status{ID: 20, Peers: []replica.PeerStatus{{ID: 1, MemberName: "a:1", Up: true, Founded: true}}},
 			[]string{"this node has no store yet"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -5,21 +5,21 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 )
 
 // A spare node is refused too, but only other refused nodes need an operator.
 func TestSpareIsNoFault(t *testing.T) {
-	table := &seat.Table{Replicas: 1, Seats: []seat.Member{{Name: "a:1", ID: 1}}}
+	table := &membership.Table{Replicas: 1, Members: []membership.Member{{Name: "a:1", ID: 1}}}
 	for _, c := range []struct {
 		replaceAfter    time.Duration
 		replaced, spare bool
 	}{{time.Minute, false, true}, {0, false, false}, {time.Minute, true, false}} {
-		extra := seat.Peer{ID: 2, Seat: "b:1", Empty: !c.replaced, Member: c.replaced}
-		v := seat.View{Self: seat.Peer{ID: 1, Seat: "a:1"}, Peers: []seat.Peer{extra}, Surplus: c.replaceAfter, Gone: func(uint64) time.Duration { return 0 }}
-		if all := seat.Refusals(table, v); len(all) != 1 || isSpare(all[0].Why) != c.spare {
+		extra := membership.Peer{ID: 2, MemberName: "b:1", Empty: !c.replaced, Member: c.replaced}
+		v := membership.View{Self: membership.Peer{ID: 1, MemberName: "a:1"}, Peers: []membership.Peer{extra}, Surplus: c.replaceAfter, Gone: func(uint64) time.Duration { return 0 }}
+		if all := membership.Refusals(table, v); len(all) != 1 || isSpare(all[0].Why) != c.spare {
 			t.Errorf("%+v: the refusals are %+v", c, all)
 		}
 	}
@@ -43,7 +43,7 @@ func TestOutdatedSlaveIsCatchingUp(t *testing.T) {
 	for _, outdated := range []bool{true, false} {
 		st := replica.Status{
 			ID: 1, Role: replica.Leader, Leader: 1,
-			Table: &seat.Table{Seats: []seat.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}}},
+			Table: &membership.Table{Members: []membership.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}}},
 			Peers: []replica.PeerStatus{{ID: 2, Up: true, Outdated: outdated}},
 		}
 		if got := members(st); got[0].Learning || got[1].Learning != outdated {
@@ -54,7 +54,7 @@ func TestOutdatedSlaveIsCatchingUp(t *testing.T) {
 
 // A node without a quorum needs an operator if a peer refuses it, but not if it only waits for its peers.
 func TestRefusedLinkIsAFault(t *testing.T) {
-	table := &seat.Table{Replicas: 3, Seats: []seat.Member{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
+	table := &membership.Table{Replicas: 3, Members: []membership.Member{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
 	refused, third := map[string]string{"b:1": "wrong token"}, []replica.PeerStatus{{ID: 3, Up: true}}
 	for name, c := range map[string]struct {
 		st    replica.Status

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -50,7 +50,7 @@ func endsQuorum(st replica.Status) bool {
 // canVote reports whether a peer is a member that can store entries while it is connected.
 func canVote(st *replica.Status, p replica.PeerStatus) bool {
 	return st.Table != nil && !p.Diverged && p.Disk.Room >= 0 &&
-		slices.ContainsFunc(st.Table.Seats, func(s seat.Member) bool { return replica.ID(s.ID) == p.ID })
+		slices.ContainsFunc(st.Table.Members, func(s membership.Member) bool { return replica.ID(s.ID) == p.ID })
 }
 
 // awaitQuorum waits until a quorum of the other members keeps up with the log. If ctx ends first, it names a lagging one.
@@ -83,13 +83,13 @@ func laggingQuorum(st replica.Status, end wal.Index, awaited string) (name strin
 	}
 	var working, current int
 	for _, p := range st.Peers {
-		if !canVote(&st, p) || !p.Up && p.Seat != awaited {
+		if !canVote(&st, p) || !p.Up && p.MemberName != awaited {
 			continue
 		}
 		if working++; p.LastIndex >= end || p.ID == st.Leader {
 			current++
 		} else {
-			name = p.Seat
+			name = p.MemberName
 		}
 	}
 	if quorum := st.Table.Replicas/2 + 1; current >= quorum || working < quorum {

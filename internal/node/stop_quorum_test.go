@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -24,9 +24,9 @@ func TestStopWaitsForALaggingQuorum(t *testing.T) {
 		"failed":    {replica.PeerStatus{Up: true, Disk: replica.Disk{Room: -1}}, 2, ""},
 		"no master": {replica.PeerStatus{Up: true}, 0, ""},
 	} {
-		c.third.ID, c.third.Seat = 3, "c"
+		c.third.ID, c.third.MemberName = 3, "c"
 		st := replica.Status{ID: 1, Leader: c.leader, Peers: []replica.PeerStatus{{ID: 2, Up: true}, c.third},
-			Table: &seat.Table{Replicas: 3, Seats: []seat.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
+			Table: &membership.Table{Replicas: 3, Members: []membership.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
 		if got := laggingQuorum(st, 10, ""); got != c.want {
 			t.Errorf("%s: the stop waits for %q, want %q", name, got, c.want)
 		}
@@ -42,8 +42,8 @@ func TestStopWaitsUntilTheQuorumKeepsUp(t *testing.T) {
 			got := awaitQuorum(ctx, func() replica.Status {
 				ticks := wal.Index(time.Since(began) / tick)
 				return replica.Status{ID: 1, Leader: 2, Commit: 100 + ticks,
-					Peers: []replica.PeerStatus{{ID: 2, Up: true}, {ID: 3, Seat: "c", Up: ticks != 20, LastIndex: speed * ticks}},
-					Table: &seat.Table{Replicas: 3, Seats: []seat.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
+					Peers: []replica.PeerStatus{{ID: 2, Up: true}, {ID: 3, MemberName: "c", Up: ticks != 20, LastIndex: speed * ticks}},
+					Table: &membership.Table{Replicas: 3, Members: []membership.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
 			})
 			if ticks := time.Since(began) / tick; got != want || ticks < 90 {
 				t.Errorf("speed %d: %q lags after %d ticks, want %q after at least 90", speed, got, ticks, want)

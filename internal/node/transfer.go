@@ -157,7 +157,7 @@ func transferTarget(st *replica.Status, to string) (replica.ID, error) {
 		return 0, nil
 	}
 	var names []string
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		switch {
 		case s.Name != to:
 			names = append(names, s.Name)

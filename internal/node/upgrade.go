@@ -14,7 +14,7 @@ func membersUpgraded(st replica.Status) bool {
 		return false
 	}
 	ids := slices.Clone(st.Learners)
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		if !s.Vacant {
 			ids = append(ids, replica.ID(s.ID))
 		}

@@ -32,7 +32,7 @@ func (n *Node) unlessOpen(serve replica.StreamHandler) replica.StreamHandler {
 
 // restrictedWhileOpen applies tokenless to h as long as the cluster is open.
 func (n *Node) restrictedWhileOpen(h http.Handler) http.Handler {
-	restricted := tokenless(func() string { return n.replica.Status().Seat }, h)
+	restricted := tokenless(func() string { return n.replica.Status().MemberName }, h)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if n.isOpen() {
 			restricted.ServeHTTP(w, r)
@@ -46,9 +46,9 @@ func (n *Node) restrictedWhileOpen(h http.Handler) http.Handler {
 func (n *Node) openClusterNotes(st *replica.Status) []string {
 	var waiting []string
 	for _, m := range members(*st) {
-		upgraded := func(p replica.PeerStatus) bool { return p.Up && p.Seat == m.Seat && !p.Key.IsZero() }
-		if m.Seat != st.Seat && !m.Vacant && !slices.ContainsFunc(st.Peers, upgraded) {
-			waiting = append(waiting, m.Seat)
+		upgraded := func(p replica.PeerStatus) bool { return p.Up && p.MemberName == m.MemberName && !p.Key.IsZero() }
+		if m.MemberName != st.MemberName && !m.Vacant && !slices.ContainsFunc(st.Peers, upgraded) {
+			waiting = append(waiting, m.MemberName)
 		}
 	}
 	if waiting == nil {

@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
 func TestMembersUpgraded(t *testing.T) {
 	upgraded := replica.PeerStatus{ID: 2, Up: true, Reads: store.FormatLevel}
-	table := &seat.Table{Seats: []seat.Member{{ID: 1}, {ID: 2}, {ID: 3, Vacant: true}}}
+	table := &membership.Table{Members: []membership.Member{{ID: 1}, {ID: 2}, {ID: 3, Vacant: true}}}
 	for name, c := range map[string]struct {
 		peers    []replica.PeerStatus
 		learners []replica.ID

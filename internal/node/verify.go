@@ -136,7 +136,7 @@ func (n *Node) verify(ctx context.Context, daily bool) (console.Verification, er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all []*verifiedMember
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		all = append(all, &verifiedMember{Node: s.Name, id: replica.ID(s.ID)})
 	}
 	eachMember(all, func(m *verifiedMember) {
@@ -201,7 +201,7 @@ func (n *Node) closeWhenLost(ctx context.Context, member string, stream net.Conn
 
 func (n *Node) connectedTo(member string) bool {
 	st := n.replica.Status()
-	return member == st.Seat || slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == member })
+	return member == st.MemberName || slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.MemberName == member })
 }
 
 // agreeOnPosition performs steps 2 and 3.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -120,7 +120,7 @@ func tenThousandFilesAttach(s *fixture) {
 	defer stop()
 	for i := range 3 {
 		h := &manyFilesMachine{fs: vfs.NewMem(), restored: make(chan int, 1)}
-		n, err := replica.Open(replica.Config{Dir: "/node", FS: h.fs, Machine: h, Seat: fmt.Sprint(i), Replicas: 3,
+		n, err := replica.Open(replica.Config{Dir: "/node", FS: h.fs, Machine: h, MemberName: fmt.Sprint(i), Replicas: 3,
 			Network: link.TCP{}, Bind: "127.0.0.1:0", Token: "t", Logger: slog.New(slog.DiscardHandler)})
 		s.must(err)
 		running.Go(func() { _ = n.Run(ctx) })
@@ -135,12 +135,12 @@ func tenThousandFilesAttach(s *fixture) {
 	}
 	join(nodes[0], nodes[1])
 	join(nodes[1], nodes[0])
-	as := func(i int) seat.Participant {
+	as := func(i int) membership.Participant {
 		st := nodes[i].Status()
-		return seat.Participant{Seat: st.Seat, ID: uint64(st.ID), Address: nodes[i].Address(), Empty: true, Order: uint64(i + 1)}
+		return membership.Participant{MemberName: st.MemberName, ID: uint64(st.ID), Address: nodes[i].Address(), Empty: true, Order: uint64(i + 1)}
 	}
-	table, why := seat.Found(seat.Founding{Replicas: 3, Self: as(0), Others: []seat.Participant{as(1)},
-		Waited: time.Minute, Cluster: [16]byte{1}, Vacant: seat.NewID})
+	table, why := membership.Found(membership.Founding{Replicas: 3, Self: as(0), Others: []membership.Participant{as(1)},
+		Waited: time.Minute, Cluster: [16]byte{1}, Vacant: membership.NewID})
 	if table == nil {
 		s.Fatal(why)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -147,7 +147,7 @@ func TestKilledRestore(t *testing.T) {
 			return
 		}
 		names, _ := fsys.List(lone.Dir)
-		if _, err := seat.LoadIdentity(fsys, lone.Dir); err != nil && len(names) > 0 && replica.Finished(fsys, lone.Dir) == nil {
+		if _, err := membership.LoadIdentity(fsys, lone.Dir); err != nil && len(names) > 0 && replica.Finished(fsys, lone.Dir) == nil {
 			t.Fatalf("killed at operation %d: a node would start with %v", killed, names)
 		} else if err != nil && slices.Contains(names, disk.LogDir) { // killed during the final steps
 			canceled, cancel := context.WithCancel(t.Context())

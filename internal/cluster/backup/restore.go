@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -179,7 +179,7 @@ func Vacant(fsys vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	_, err = seat.LoadIdentity(fsys, dir)
+	_, err = membership.LoadIdentity(fsys, dir)
 	if err == nil {
 		return fmt.Errorf("%s is not empty, because it holds the store of a node: stop that node if it is running, and then move the store away", dir)
 	}

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -87,7 +87,7 @@ func (p *Part) Follows(cluster string, at wal.Index, term uint64) error {
 func DescendsFrom(cluster, former string) bool {
 	a, aerr := hex.DecodeString(cluster)
 	b, berr := hex.DecodeString(former)
-	return cluster == former || aerr == nil && berr == nil && len(a) == 16 && len(b) == 16 && seat.Succeeds([16]byte(a), [16]byte(b))
+	return cluster == former || aerr == nil && berr == nil && len(a) == 16 && len(b) == 16 && membership.Succeeds([16]byte(a), [16]byte(b))
 }
 
 // A Mark records that an entry was the last committed entry at a given time.

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -33,7 +33,7 @@ type Stopped struct {
 
 // OpenStopped opens the store directory of a stopped node. version is the version of this program.
 func OpenStopped(fsys vfs.FS, dir, version string) (_ *Stopped, err error) {
-	identity, err := seat.LoadIdentity(fsys, dir)
+	identity, err := membership.LoadIdentity(fsys, dir)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a store directory: %w", dir, err)
 	}
@@ -71,7 +71,7 @@ func OpenStopped(fsys vfs.FS, dir, version string) (_ *Stopped, err error) {
 	if err := replica.Align(s.log, s.state); err != nil {
 		return nil, err
 	}
-	about := Shot{Node: identity.Seat, Cluster: hex.EncodeToString(identity.Cluster[:]), Version: version}
+	about := Shot{Node: identity.MemberName, Cluster: hex.EncodeToString(identity.Cluster[:]), Version: version}
 	log := stoppedLog{Offline{s.log}, replica.StoredHistory(fsys, dir, s.log)}
 	s.Keeper = NewKeeper(KeeperConfig{ // Dir is that of the node's own Keeper, so both have one list of readers
 		FS: fsys, Dir: s.tmp, State: s.state, Log: log, About: func() Shot { return about },

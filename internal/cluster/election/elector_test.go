@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -31,10 +31,10 @@ func node(s string) replica.ID {
 }
 
 func (s *scenario) members(names []string) {
-	t := &seat.Table{Replicas: len(names)}
+	t := &membership.Table{Replicas: len(names)}
 	for _, n := range names {
 		name, vacant := strings.CutSuffix(n, "(vacant)")
-		t.Seats = append(t.Seats, seat.Member{Name: name, ID: uint64(node(name)), Vacant: vacant})
+		t.Members = append(t.Members, membership.Member{Name: name, ID: uint64(node(name)), Vacant: vacant})
 	}
 	s.st.Table, s.st.Founded = t, true
 }

@@ -121,7 +121,7 @@ func (w *runner) logReason(st *replica.Status, d *Decision) {
 // nodeName returns a node's name in the membership table, or its ID if it is not in the table.
 func nodeName(st *replica.Status, id replica.ID) string {
 	if st.Table != nil {
-		for _, s := range st.Table.Seats {
+		for _, s := range st.Table.Members {
 			if s.ID == uint64(id) {
 				return s.Name
 			}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // fakeReplica is a Replica and a View that the test controls. Campaign and ForgetLeader behave as in raft,
@@ -119,7 +119,7 @@ func runElection(t *testing.T, f func(t *testing.T, s *fakeReplica)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeReplica{changed: make(chan struct{}), began: time.Now()}
 		s.st = replica.Status{ID: 1, Role: replica.Follower, Founded: true, Term: 5, LastTerm: 5, LastIndex: 100, Leader: 2,
-			Table: &seat.Table{Replicas: 3, Seats: []seat.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}}
+			Table: &membership.Table{Replicas: 3, Members: []membership.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}}
 		for _, id := range []replica.ID{2, 3} {
 			s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: id, Up: true, Reported: true, Founded: true, LastTerm: 5, LastIndex: 100, Leader: 2})
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -90,9 +90,9 @@ func (w *simulation) run(until time.Duration, done func() bool) bool {
 
 func newSimulation(rng *rand.Rand, n int) *simulation {
 	w := &simulation{rng: rng, dead: map[replica.ID]bool{}, cut: map[[2]replica.ID]bool{}, maxLatency: time.Duration(rng.Int64N(int64(20 * time.Millisecond)))}
-	table := &seat.Table{Replicas: n}
+	table := &membership.Table{Replicas: n}
 	for i := range n {
-		table.Seats = append(table.Seats, seat.Member{Name: string(rune('a' + i)), ID: uint64(i) + 1})
+		table.Members = append(table.Members, membership.Member{Name: string(rune('a' + i)), ID: uint64(i) + 1})
 	}
 	for i := range n {
 		x := &simNode{heard: map[replica.ID]time.Duration{}, votes: map[replica.ID]bool{}}

@@ -54,7 +54,7 @@ func leaderlessVoters(st *replica.Status) (n int, all bool) {
 func reachable(p *replica.PeerStatus) bool { return p.Up && p.Heard < timing.Timeout(leaderTimeout) }
 
 func isVoter(st *replica.Status, id replica.ID) bool {
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		if s.ID == uint64(id) {
 			return !s.Vacant
 		}
@@ -68,7 +68,7 @@ func Quorum(replicas int) int { return replicas/2 + 1 }
 // connectedVoters counts the voters that this node can reach, including itself, and returns the names
 // of the other members. st.Table must not be nil.
 func connectedVoters(st *replica.Status) (n int, missing []string) {
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		id := replica.ID(s.ID)
 		if !s.Vacant && (id == st.ID || peerReachable(st, id)) {
 			n++

@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -214,8 +214,8 @@ func TestSwapSurvivesCrashes(t *testing.T) {
 				path := filepath.Join(testStore, name)
 				check(t, disk.MkdirAll(filepath.Dir(path), 0o750), disk.WriteFile(path, []byte("old "+name)))
 			}
-			identity := seat.NewIdentity("a")
-			identity.Cluster = seat.NewCluster()
+			identity := membership.NewIdentity("a")
+			identity.Cluster = membership.NewCluster()
 			check(t, identity.Save(disk, testStore), syncTree(disk, "/"))
 			s := &swapCheck{T: t, oldFiles: disk.contents(t, testStore)}
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -40,7 +40,7 @@ func inspect(fsys FS, dir string) *Store {
 		s.Trouble = err.Error()
 		return s
 	}
-	s.Node = s.survivor.Identity.Seat
+	s.Node = s.survivor.Identity.MemberName
 	if _, s.diverged, err = replica.Diverged(fsys, dir); err != nil {
 		s.Trouble = err.Error()
 		return s
@@ -81,7 +81,7 @@ func inspect(fsys FS, dir string) *Store {
 // may repeat a recovery without knowing that the first run completed.
 func (s *Store) recoveredFrom(all []*Store) bool {
 	return s.survivor != nil && s.survivor.Chosen && slices.ContainsFunc(all, func(o *Store) bool {
-		return o.survivor != nil && seat.Succeeds(s.survivor.Identity.Cluster, o.survivor.Identity.Cluster)
+		return o.survivor != nil && membership.Succeeds(s.survivor.Identity.Cluster, o.survivor.Identity.Cluster)
 	})
 }
 
@@ -137,9 +137,9 @@ func checkSameCluster(all []*Store) error {
 		}
 		a, b := first.survivor.Identity.Cluster, s.survivor.Identity.Cluster
 		switch {
-		case seat.Succeeds(a, b):
+		case membership.Succeeds(a, b):
 			return replacedError(s, first)
-		case seat.Succeeds(b, a):
+		case membership.Succeeds(b, a):
 			return replacedError(first, s)
 		case a != b:
 			return fmt.Errorf("%s and %s belong to different clusters: specify only stores of the same cluster", first.Directory, s.Directory)

@@ -11,17 +11,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorate/quorate/internal/cluster/backup"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-var threeNodes = seat.Table{Cluster: [16]byte{1}, Replicas: 3, Seats: []seat.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
+var threeNodes = membership.Table{Cluster: [16]byte{1}, Replicas: 3, Members: []membership.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
 
 // A stoppedStore is a store of threeNodes. It has no watermark.
 type stoppedStore struct {
-	who        seat.Identity
+	who        membership.Identity
 	index, log wal.Index // the last entry of each
 	installing bool
 }
@@ -52,7 +52,7 @@ func (s stoppedStore) create(t *testing.T, fsys FS, dir string) string {
 
 // The index of a store can be ahead of its log. The other store ends at entry 10.
 func TestRecoverComparesIndexes(t *testing.T) {
-	member, stranger := seat.Identity{Cluster: threeNodes.Cluster, ID: 2}, seat.Identity{ID: 9}
+	member, stranger := membership.Identity{Cluster: threeNodes.Cluster, ID: 2}, membership.Identity{ID: 9}
 	for name, c := range map[string]struct {
 		stoppedStore
 		entry    uint64
@@ -70,7 +70,7 @@ func TestRecoverComparesIndexes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := newMemFS(vfs.NewMem(), byExchange)
-			other := stoppedStore{who: seat.Identity{Cluster: threeNodes.Cluster, ID: 1}, index: 10, log: 10}
+			other := stoppedStore{who: membership.Identity{Cluster: threeNodes.Cluster, ID: 1}, index: 10, log: 10}
 			plan, err := Prepare(disk, []string{other.create(t, disk, "/a"), c.create(t, disk, "/b")})
 			check(t, err)
 			defer plan.Close()
@@ -86,7 +86,7 @@ func TestFailedReplayIsReported(t *testing.T) {
 	fsys := newMemFS(vfs.NewMem(), byExchange)
 	dirs := []string{"/a", "/b"}
 	for i, dir := range dirs {
-		stoppedStore{who: seat.Identity{Cluster: threeNodes.Cluster, ID: uint64(i + 1)}, index: 10, log: 10}.create(t, fsys, dir)
+		stoppedStore{who: membership.Identity{Cluster: threeNodes.Cluster, ID: uint64(i + 1)}, index: 10, log: 10}.create(t, fsys, dir)
 	}
 	log, err := wal.Open(filepath.Join("/a", disk.LogDir), wal.Options{FS: fsys})
 	check(t, err)
@@ -157,7 +157,7 @@ func TestRecoverVerifiesBodies(t *testing.T) {
 	body := []byte("abcdefghijklmnopqrstuvwxyz")
 	disk, dirs := newMemFS(vfs.NewMem(), byExchange), []string{"/a", "/b"}
 	for i, dir := range dirs {
-		stoppedStore{who: seat.Identity{Cluster: threeNodes.Cluster, ID: uint64(i + 1)}, index: 9, log: 10}.create(t, disk, dir)
+		stoppedStore{who: membership.Identity{Cluster: threeNodes.Cluster, ID: uint64(i + 1)}, index: 9, log: 10}.create(t, disk, dir)
 		enqueue(t, disk, dir, body)
 	}
 	for _, dir := range dirs {
@@ -183,7 +183,7 @@ func TestRecoverVerifiesBodies(t *testing.T) {
 func TestRecoverGivesUpMissingTable(t *testing.T) {
 	body := []byte("abcdefghijklmnopqrstuvwxyz")
 	fsys := newMemFS(vfs.NewMem(), byExchange)
-	dir := stoppedStore{who: seat.Identity{Cluster: threeNodes.Cluster, ID: 1}, index: 9, log: 10}.create(t, fsys, "/a")
+	dir := stoppedStore{who: membership.Identity{Cluster: threeNodes.Cluster, ID: 1}, index: 9, log: 10}.create(t, fsys, "/a")
 	enqueue(t, fsys, dir, body, nil)
 	check(t, walk(fsys, dir, func(path string, _ bool) error {
 		if data, _ := fsys.readFile(path); filepath.Ext(path) == ".sst" && bytes.Contains(data, body) {
@@ -208,12 +208,12 @@ func TestRecoverGivesUpMissingTable(t *testing.T) {
 // Node a has proposed to remove c. Unless that was committed, b and c can have continued without a.
 func TestUncommittedMembershipProvesNothing(t *testing.T) {
 	two := threeNodes
-	two.Replicas, two.Seats = 2, two.Seats[:2]
+	two.Replicas, two.Members = 2, two.Members[:2]
 	change, err := proto.Marshal(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: new(uint64(3))}}, Context: two.Append(nil)})
 	check(t, err)
 	for commit, complete := range map[wal.Index]bool{10: false, 11: true} {
 		fsys := newMemFS(vfs.NewMem(), byExchange)
-		dir := stoppedStore{who: seat.Identity{Cluster: two.Cluster, ID: 1}, index: 10, log: 10}.create(t, fsys, "/a")
+		dir := stoppedStore{who: membership.Identity{Cluster: two.Cluster, ID: 1}, index: 10, log: 10}.create(t, fsys, "/a")
 		log, err := wal.Open(filepath.Join(dir, disk.LogDir), wal.Options{FS: fsys})
 		check(t, err)
 		check(t, log.Append(&wal.State{Term: 2, Commit: commit}, []wal.Entry{{Index: 11, Term: 2, Kind: uint8(pb.EntryConfChangeV2), Data: change}}), log.Close())

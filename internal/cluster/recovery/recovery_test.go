@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -55,11 +55,11 @@ func files(t *testing.T, dir string) string {
 // The log positions of different clusters cannot be compared, even if one cluster has replaced the
 // other.
 func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
-	first := seat.NewCluster()
+	first := membership.NewCluster()
 	store := func(name string, cluster [16]byte) *Store {
-		return &Store{Directory: name, survivor: &replica.Survivor{Identity: seat.Identity{Cluster: cluster}}}
+		return &Store{Directory: name, survivor: &replica.Survivor{Identity: membership.Identity{Cluster: cluster}}}
 	}
-	old, next, other := store("old", first), store("next", seat.Successor(first, time.Now())), store("other", seat.NewCluster())
+	old, next, other := store("old", first), store("next", membership.Successor(first, time.Now())), store("other", membership.NewCluster())
 	broken := &Store{Directory: "broken", Trouble: "no identity"}
 	diverged := &Store{Directory: "diverged", survivor: old.survivor, diverged: true}
 	for _, c := range []struct {
@@ -87,7 +87,7 @@ func TestRecoverWithoutExchange(t *testing.T) {
 	data := t.TempDir()
 	dir := filepath.Join(data, "leveldb")
 	write(t, dir, "log/1", "store/2")
-	if err := seat.NewIdentity("a").Save(vfs.Default, dir); err != nil {
+	if err := membership.NewIdentity("a").Save(vfs.Default, dir); err != nil {
 		t.Fatal(err)
 	}
 	fresh, err := copyStore(Disk, dir)

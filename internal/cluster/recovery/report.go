@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/protection"
 	"github.com/quorate/quorate/internal/storage/disk"
@@ -130,9 +130,9 @@ func noPeers() []store.Peer { return nil }
 // findMissing records the members for which no intact store was given. Every confirmed entry was on
 // a majority of the disks. If fewer than a majority are missing, the best remaining store therefore
 // has every confirmed entry.
-func (r *Report) findMissing(t *seat.Table, all []*Store) {
+func (r *Report) findMissing(t *membership.Table, all []*Store) {
 	r.Nodes, r.Missing = t.Replicas, []string{}
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		if !slices.ContainsFunc(all, func(o *Store) bool {
 			return o.Trouble == "" && o.Damage == "" && o.survivor.Identity.ID == s.ID
 		}) {

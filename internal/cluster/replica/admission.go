@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
@@ -26,8 +26,8 @@ const maxApplicants = 16
 
 // An Applicant is a node that this node has recently refused because its key is unknown.
 type Applicant struct {
-	Seat, Address string
-	Key           nodekey.Public
+	MemberName, Address string
+	Key                 nodekey.Public
 }
 
 // openTrust loads the latest table with a Trust that this node has seen. The state may be older than
@@ -37,7 +37,7 @@ func (n *Node) openTrust() error {
 	if err != nil && !errors.Is(err, errDamaged) {
 		return err
 	}
-	saved, _ := seat.Decode(b)
+	saved, _ := membership.Decode(b)
 	if hasData := n.self.get().Cluster != [16]byte{} || n.hasOrphanedState(); hasData && saved != nil {
 		n.trusted.Store(saved)
 	}
@@ -45,7 +45,7 @@ func (n *Node) openTrust() error {
 }
 
 // trust makes this node admit peers by t, unless it knows a later table. It is safe for concurrent use.
-func (n *Node) trust(t *seat.Table) {
+func (n *Node) trust(t *membership.Table) {
 	if t == nil || t.Trust == nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (n *Node) trust(t *seat.Table) {
 func (l *loop) trustTable() {
 	t := l.table
 	if l.recoveryPending { // the version is provisional; see tableAfter
-		t = &seat.Table{Cluster: t.Cluster, Replicas: t.Replicas, Seats: t.Seats, Trust: t.Trust}
+		t = &membership.Table{Cluster: t.Cluster, Replicas: t.Replicas, Members: t.Members, Trust: t.Trust}
 	}
 	l.n.trust(t)
 }
@@ -114,7 +114,7 @@ func (n *Node) checkKey(p link.Hello) error {
 	t := n.trusted.Load()
 	if p.Cluster == t.Cluster && t.Member(uint64(p.ID)) == nil {
 		return fmt.Errorf("%.100s was replaced or removed while it was down, and the cluster has all its messages: stop it. "+
-			"To use that node again, run quorate cluster approve %s on a member", p.Seat, p.Proof.Key)
+			"To use that node again, run quorate cluster approve %s on a member", p.MemberName, p.Proof.Key)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -124,10 +124,10 @@ func (n *Node) checkKey(p link.Hello) error {
 		all[p.Proof.Key] = refusal{peer: p, at: link.Now()}
 	}
 	if p.Empty && p.Replicas == t.Replicas && t.Trust.Open(time.Now()) {
-		return fmt.Errorf("%.100s is new: %s", p.Seat, beingAdmitted)
+		return fmt.Errorf("%.100s is new: %s", p.MemberName, beingAdmitted)
 	}
 	return fmt.Errorf("the key of %.100s is not approved. If that node belongs to you, compare the key with its own status, and run on a member: quorate cluster approve %s",
-		p.Seat, p.Proof.Key)
+		p.MemberName, p.Proof.Key)
 }
 
 // checkSecret refuses a peer whose store claims to be from this cluster but lacks its secret. An empty
@@ -139,7 +139,7 @@ func (n *Node) checkSecret(p link.Hello) error {
 	}
 	hasSecret, isVoter := t.Trust.Secret != [32]byte{}, t.Trust.KeyOf(uint64(p.ID)) == p.Proof.Key
 	if hasSecret && !isVoter && p.Cluster == t.Cluster {
-		return fmt.Errorf("the store of %.100s lacks the secret of this cluster: stop that node, move its store directory away, and start it again", p.Seat)
+		return fmt.Errorf("the store of %.100s lacks the secret of this cluster: stop that node, move its store directory away, and start it again", p.MemberName)
 	}
 	return nil
 }
@@ -151,16 +151,18 @@ func (n *Node) applicantsLocked() (all []link.Hello) {
 			all = append(all, r.peer)
 		}
 	}
-	slices.SortFunc(all, func(a, b link.Hello) int { return cmp.Or(cmp.Compare(a.Seat, b.Seat), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, func(a, b link.Hello) int {
+		return cmp.Or(cmp.Compare(a.MemberName, b.MemberName), cmp.Compare(a.ID, b.ID))
+	})
 	return all
 }
 
 // seatApplicants lists the applicants for package seat.
-func (n *Node) seatApplicants() (all []seat.Peer) {
+func (n *Node) seatApplicants() (all []membership.Peer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, p := range n.applicantsLocked() {
-		all = append(all, seat.Peer{ID: uint64(p.ID), Seat: p.Seat, Key: p.Proof.Key, Empty: p.Empty, Replicas: p.Replicas})
+		all = append(all, membership.Peer{ID: uint64(p.ID), MemberName: p.MemberName, Key: p.Proof.Key, Empty: p.Empty, Replicas: p.Replicas})
 	}
 	return all
 }
@@ -174,7 +176,7 @@ func (n *Node) addAdmissionLocked(s *Status) {
 		}
 	}
 	for _, p := range n.applicantsLocked() {
-		s.Applicants = append(s.Applicants, Applicant{Seat: p.Seat, Address: p.Address, Key: p.Proof.Key})
+		s.Applicants = append(s.Applicants, Applicant{MemberName: p.MemberName, Address: p.Address, Key: p.Proof.Key})
 	}
 	maps.DeleteFunc(s.NoLinks, func(_, reason string) bool {
 		ownKey := s.Leader == 0 && strings.HasSuffix(reason, s.Key.String())
@@ -213,9 +215,9 @@ func (l *loop) approve(key nodekey.Public, approved bool) (done bool, err error)
 		return false, ErrOpen
 	case trust.Has(key) == approved:
 		return true, nil
-	case approved && len(trust.Pins)+len(l.approvals) >= seat.MaxPins:
-		return false, fmt.Errorf("the cluster already has %d keys: withdraw an approval first", seat.MaxPins)
-	case !approved && !slices.Contains(trust.Pins, seat.Pin{Key: key}):
+	case approved && len(trust.Pins)+len(l.approvals) >= membership.MaxPins:
+		return false, fmt.Errorf("the cluster already has %d keys: withdraw an approval first", membership.MaxPins)
+	case !approved && !slices.Contains(trust.Pins, membership.Pin{Key: key}):
 		return false, errors.New("a member has this key, which is removed when another node replaces that member")
 	}
 	l.approvals[key], l.confChanged = approved, true

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
@@ -38,7 +38,7 @@ func (c *cluster) wantShutOut(h *host) {
 	if len(h.node.up()) != 0 || !st.Unapproved {
 		c.t.Fatalf("%s was not refused: %+v", h.name, st)
 	}
-	want := Applicant{Seat: st.Seat, Address: h.node.Address(), Key: st.Key}
+	want := Applicant{MemberName: st.MemberName, Address: h.node.Address(), Key: st.Key}
 	if got := c.leader().node.Status().Applicants; !slices.Contains(got, want) {
 		c.t.Errorf("applicants: %+v, want %+v", got, want)
 	}
@@ -158,7 +158,7 @@ func TestVacantSeat(t *testing.T) {
 				c.token, c.seats = "", 3
 				c.hosts[0].start()
 				c.hosts[1].start()
-				table, _ := seat.Decode(c.table(c.hosts[:2]...))
+				table, _ := membership.Decode(c.table(c.hosts[:2]...))
 				if late {
 					table.Trust.OpenUntil = time.Now().Unix()
 				}
@@ -237,8 +237,8 @@ func (h *host) forge(id [16]byte) {
 	h.tweak = func(cfg *Config) { cfg.Replicas = 1 }
 	h.start()
 	self := uint64(h.node.Status().ID)
-	table := &seat.Table{Cluster: id, Replicas: 1, Version: 1, Seats: []seat.Member{{Name: h.name, ID: self}},
-		Trust: &seat.Trust{Secret: seat.NewSecret(), Pins: []seat.Pin{{Key: h.node.Key().Public(), Node: self}}}}
+	table := &membership.Table{Cluster: id, Replicas: 1, Version: 1, Members: []membership.Member{{Name: h.name, ID: self}},
+		Trust: &membership.Trust{Secret: membership.NewSecret(), Pins: []membership.Pin{{Key: h.node.Key().Public(), Node: self}}}}
 	if err := h.node.Found(table.Append(nil)); err != nil {
 		h.c.t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func (h *host) forge(id [16]byte) {
 
 func TestStrangerCannotFence(t *testing.T) {
 	withoutToken(t, 1, func(t *testing.T, c *cluster, spare []*host) {
-		spare[0].forge(seat.Successor(c.leader().node.Table().Cluster, time.Now()))
+		spare[0].forge(membership.Successor(c.leader().node.Table().Cluster, time.Now()))
 		<-time.After(10 * time.Second)
 		for _, h := range c.hosts[:3] {
 			if st := h.node.Status(); st.Failed != nil || len(st.Strangers) != 1 {
@@ -302,7 +302,7 @@ func TestOpenClusterCloses(t *testing.T) {
 		for _, h := range c.hosts {
 			h.start()
 		}
-		table, _ := seat.Decode(c.table(c.hosts[:3]...))
+		table, _ := membership.Decode(c.table(c.hosts[:3]...))
 		table.Trust = nil
 		for _, h := range c.hosts[:3] {
 			if err := h.node.Found(table.Append(nil)); err != nil {

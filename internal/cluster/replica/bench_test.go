@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -67,17 +67,17 @@ func benchReplicate(b *testing.B, nodes, window int) {
 	ctx, stop := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	var all []*Node
-	t := &seat.Table{Cluster: [16]byte{1}, Replicas: nodes, Version: 1}
+	t := &membership.Table{Cluster: [16]byte{1}, Replicas: nodes, Version: 1}
 	for i := range nodes {
 		n, err := Open(Config{
-			Dir: b.TempDir(), FS: vfs.Default, Seat: fmt.Sprintf("s%d", i), Replicas: nodes, Token: "t",
+			Dir: b.TempDir(), FS: vfs.Default, MemberName: fmt.Sprintf("s%d", i), Replicas: nodes, Token: "t",
 			Bind: "127.0.0.1:0", Network: loopback{}, Machine: &nullMachine{},
 		})
 		if err != nil {
 			b.Fatal(err)
 		}
 		all = append(all, n)
-		t.Seats = append(t.Seats, seat.Member{Name: n.cfg.Seat, ID: uint64(n.self.id()), Address: n.Address(), Incarnation: 1})
+		t.Members = append(t.Members, membership.Member{Name: n.cfg.MemberName, ID: uint64(n.self.id()), Address: n.Address(), Incarnation: 1})
 	}
 	for _, n := range all {
 		for _, o := range all {

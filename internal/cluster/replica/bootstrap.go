@@ -11,7 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -32,7 +32,7 @@ type pendingBootstrap struct {
 	waiters []func(error)
 }
 
-// Found bootstraps an empty node as a voter of the cluster that table, an encoded seat.Table,
+// Found bootstraps an empty node as a voter of the cluster that table, an encoded membership.Table,
 // describes. When Found returns nil, the node is durably a member. Found also returns nil if the
 // node already belongs to that cluster. Any other node with a store gets ErrFounded.
 func (n *Node) Found(table []byte) error {
@@ -50,7 +50,7 @@ func (n *Node) Found(table []byte) error {
 // have stored the bootstrap record durably. After an error, this node may already be bootstrapped.
 // The nodes that have the record keep sending it to the others.
 func (n *Node) FoundAll(table []byte) error {
-	t, err := seat.Decode(table)
+	t, err := membership.Decode(table)
 	if err != nil {
 		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
@@ -59,7 +59,7 @@ func (n *Node) FoundAll(table []byte) error {
 	}
 	waits := make(map[ID]chan struct{})
 	n.mu.Lock()
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		if id := ID(s.ID); !s.Vacant && id != n.self.id() {
 			waits[id] = make(chan struct{})
 			n.mu.bootstrapAcks[id] = waits[id]
@@ -121,7 +121,7 @@ var errJoining = fmt.Errorf("%w: a master is adding this node", ErrFounded)
 // bootstrap starts to bootstrap this node. The node takes no part in raft until the bootstrap is
 // durable. done is called in the loop.
 func (l *loop) bootstrap(table []byte, done func(error)) {
-	t, err := seat.Decode(table)
+	t, err := membership.Decode(table)
 	switch self := l.n.self.get(); {
 	case err != nil:
 		done(fmt.Errorf("bootstrap the cluster: %w", err))
@@ -133,9 +133,9 @@ func (l *loop) bootstrap(table []byte, done func(error)) {
 		l.bootstrapping.waiters = append(l.bootstrapping.waiters, done)
 	case l.table != nil || l.bootstrapping != nil || l.n.hasOrphanedState():
 		done(ErrFounded)
-	case t.Replicas != l.n.cfg.Replicas || len(t.Seats) != t.Replicas:
-		done(fmt.Errorf("bootstrap the cluster: the record has %d members and replicas=%d, but this node is configured for replicas=%d", len(t.Seats), t.Replicas, l.n.cfg.Replicas))
-	case !slices.ContainsFunc(t.Seats, func(s seat.Member) bool { return s.ID == self.ID && !s.Vacant }):
+	case t.Replicas != l.n.cfg.Replicas || len(t.Members) != t.Replicas:
+		done(fmt.Errorf("bootstrap the cluster: the record has %d members and replicas=%d, but this node is configured for replicas=%d", len(t.Members), t.Replicas, l.n.cfg.Replicas))
+	case !slices.ContainsFunc(t.Members, func(s membership.Member) bool { return s.ID == self.ID && !s.Vacant }):
 		done(fmt.Errorf("bootstrap the cluster: the record does not list this node (%s)", idText(ID(self.ID))))
 	case l.rn == nil:
 		done(errors.New("bootstrap the cluster: this node has failed"))
@@ -149,7 +149,7 @@ func (l *loop) bootstrap(table []byte, done func(error)) {
 // writeBootstrap makes the bootstrap durable. It runs in the writer. It writes the
 // bootstrap record, marked as pending, then the node's identity, and then the log. Writing the
 // identity commits the bootstrap. resumeBootstrap continues after a crash.
-func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {
+func (n *Node) writeBootstrap(t *membership.Table, table []byte) error {
 	if err := n.writeMeta(fileBootstrap, append([]byte{bootstrapPending}, table...)); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (n *Node) bootstrapLog(table []byte) error {
 }
 
 // bootstrapped starts raft once the bootstrap is durable.
-func (l *loop) bootstrapped(t *seat.Table, conf *pb.ConfState, table []byte) {
+func (l *loop) bootstrapped(t *membership.Table, conf *pb.ConfState, table []byte) {
 	f := l.bootstrapping
 	l.bootstrapping = nil
 	if l.n.failure() != nil {
@@ -205,7 +205,7 @@ func (l *loop) bootstrapped(t *seat.Table, conf *pb.ConfState, table []byte) {
 	l.observe()
 	l.reportDue = true
 	l.publish()
-	l.n.log.Info("Cluster bootstrapped", "cluster", fmt.Sprintf("%x", t.Cluster), "seat", l.n.cfg.Seat, "id", idText(l.id))
+	l.n.log.Info("Cluster bootstrapped", "cluster", fmt.Sprintf("%x", t.Cluster), "seat", l.n.cfg.MemberName, "id", idText(l.id))
 	for _, done := range f.waiters {
 		done(nil)
 	}
@@ -227,7 +227,7 @@ func (n *Node) resumeBootstrap() ([]byte, error) {
 		return nil, n.removeMeta(fileBootstrap) // the bootstrap never reached its commit point
 	}
 	phase, table := b[0], b[1:]
-	t, err := seat.Decode(table)
+	t, err := membership.Decode(table)
 	if err != nil {
 		return nil, lostLogf("bootstrap record: %v", err)
 	}
@@ -241,9 +241,9 @@ func (n *Node) resumeBootstrap() ([]byte, error) {
 	return membership, nil
 }
 
-func bootstrapMembership(t *seat.Table) (*pb.ConfState, []byte) {
+func bootstrapMembership(t *membership.Table) (*pb.ConfState, []byte) {
 	conf := &pb.ConfState{}
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		conf.Voters = append(conf.Voters, s.ID)
 	}
 	slices.Sort(conf.Voters)
@@ -258,7 +258,7 @@ func (l *loop) resendBootstrap() {
 	if l.record == nil || l.table == nil || l.table.Version != l.recordVersion() {
 		return
 	}
-	for _, s := range l.table.Seats {
+	for _, s := range l.table.Members {
 		if s.Vacant || ID(s.ID) == l.id || !l.n.peerLacksCluster(ID(s.ID)) {
 			continue
 		}
@@ -267,7 +267,7 @@ func (l *loop) resendBootstrap() {
 }
 
 func (l *loop) recordVersion() uint64 {
-	t, err := seat.Decode(l.record)
+	t, err := membership.Decode(l.record)
 	if err != nil {
 		return 0
 	}

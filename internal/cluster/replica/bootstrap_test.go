@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // [M6] The node that distributes the bootstrap record stops halfway. All nodes still join, through
@@ -41,7 +41,7 @@ func TestConflictingBootstraps(t *testing.T) {
 			h.start()
 		}
 		c.eventually("links", func() bool { return len(c.hosts[0].node.up()) == 2 && len(c.hosts[1].node.up()) == 2 })
-		table, err := seat.Decode(c.table(c.hosts...))
+		table, err := membership.Decode(c.table(c.hosts...))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -182,7 +182,7 @@ func (h *host) open() error {
 		level = slog.LevelDebug
 	}
 	cfg := Config{
-		Dir: "/node", FS: h.mem.WithFaults(errorfs.InjectorFunc(h.disk.inject)), Seat: h.name, Replicas: h.c.seats, Token: h.c.token,
+		Dir: "/node", FS: h.mem.WithFaults(errorfs.InjectorFunc(h.disk.inject)), MemberName: h.name, Replicas: h.c.seats, Token: h.c.token,
 		Bind: h.name + ":1", Network: h.c.net.Host(h.name), Machine: m,
 		Logger: slog.New(slog.NewTextHandler(h.lines, &slog.HandlerOptions{Level: level})).With("host", h.name),
 	}
@@ -296,16 +296,16 @@ func (c *cluster) closeAll() {
 
 // table returns a bootstrap table for the given running hosts. The remaining seats are vacant.
 func (c *cluster) table(hosts ...*host) []byte {
-	t := &seat.Table{Cluster: [16]byte{1, 2, 3}, Replicas: c.seats, Version: 1}
+	t := &membership.Table{Cluster: [16]byte{1, 2, 3}, Replicas: c.seats, Version: 1}
 	for _, h := range hosts {
-		t.Seats = append(t.Seats, seat.Member{Name: h.name, ID: uint64(h.node.Status().ID), Address: h.name + ":1", Incarnation: 1})
+		t.Members = append(t.Members, membership.Member{Name: h.name, ID: uint64(h.node.Status().ID), Address: h.name + ":1", Incarnation: 1})
 	}
 	for i := len(hosts); i < c.seats; i++ {
-		t.Seats = append(t.Seats, seat.Member{Name: fmt.Sprintf("vacant%d", i), ID: c.rng.Uint64(), Vacant: true})
+		t.Members = append(t.Members, membership.Member{Name: fmt.Sprintf("vacant%d", i), ID: c.rng.Uint64(), Vacant: true})
 	}
-	t.Trust = &seat.Trust{Secret: [32]byte{4}, Openings: c.seats - len(hosts), OpenUntil: time.Now().Add(seat.OpenTime).Unix()}
+	t.Trust = &membership.Trust{Secret: [32]byte{4}, Openings: c.seats - len(hosts), OpenUntil: time.Now().Add(membership.OpenTime).Unix()}
 	for _, h := range hosts {
-		t.Trust.Pins = append(t.Trust.Pins, seat.Pin{Key: h.node.Key().Public(), Node: uint64(h.node.Status().ID)})
+		t.Trust.Pins = append(t.Trust.Pins, membership.Pin{Key: h.node.Key().Public(), Node: uint64(h.node.Status().ID)})
 	}
 	return t.Append(nil)
 }

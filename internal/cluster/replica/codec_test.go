@@ -48,7 +48,7 @@ func FuzzMessage(f *testing.F) {
 }
 
 func FuzzReport(f *testing.F) {
-	r := report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Weight: -1, Unfit: "c", Founded: true, LogBytes: 9, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Serving: "d", Edge: Edge{Runs: true, Connections: 7}, Settings: "e", Preference: Preferred, Awaited: 4}
+	r := report{MemberName: "a", Address: "b:1", Role: Leader, Term: 3, Weight: -1, Unfit: "c", Founded: true, LogBytes: 9, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Serving: "d", Edge: Edge{Runs: true, Connections: 7}, Settings: "e", Preference: Preferred, Awaited: 4}
 	f.Add(r.encode())
 	f.Fuzz(func(t *testing.T, p []byte) {
 		r, err := decodeReport(p)

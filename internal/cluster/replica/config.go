@@ -104,13 +104,13 @@ func (l Limits) withDefaults() Limits {
 
 // Config configures a Node.
 type Config struct {
-	Dir      string   // the node's directory; the Machine may use a subdirectory with a name of its own
-	FS       vfs.FS   // nil means vfs.Default
-	Seat     string   // this node's member name
-	Replicas int      // number of voters that the cluster should have
-	Names    []string // names of all members, if the configuration lists them
-	Broker   string   // broker name, the same on all nodes; not compared if empty
-	Weight   int      // election preference when several nodes could become leader
+	Dir        string   // the node's directory; the Machine may use a subdirectory with a name of its own
+	FS         vfs.FS   // nil means vfs.Default
+	MemberName string   // this node's member name
+	Replicas   int      // number of voters that the cluster should have
+	Names      []string // names of all members, if the configuration lists them
+	Broker     string   // broker name, the same on all nodes; not compared if empty
+	Weight     int      // election preference when several nodes could become leader
 
 	Token     string // shared secret that every peer must prove, and that approves its key
 	Bind      string // host:port for incoming replication connections

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -138,7 +138,7 @@ func (l *loop) resetProgress(rejection *pb.Message) {
 		l.stepDown()
 		return
 	}
-	add, placeholder := pb.ConfChangeAddNode, seat.NewID()
+	add, placeholder := pb.ConfChangeAddNode, membership.NewID()
 	if pr.IsLearner {
 		add = pb.ConfChangeAddLearnerNode
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/base/varint"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -49,7 +49,7 @@ func (n *Node) expectsWatermark(id ID, hasPeers bool) bool {
 func (n *Node) foundedWithPeers(cluster [16]byte) bool {
 	_, _, initial, _ := Founding(n.fs, n.cfg.Dir) // VerifyFiles reports the error
 	_, t, err := decodeMembership(initial)
-	return err == nil && t.Cluster == cluster && len(t.Seats) > 1
+	return err == nil && t.Cluster == cluster && len(t.Members) > 1
 }
 
 func shortLog(last wal.Index, flushed Position) error {
@@ -100,7 +100,7 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 func VerifyFiles(fs vfs.FS, dir string) (problems []error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	m, markErr := n.readWatermark()
-	ident, err := seat.LoadIdentity(fs, dir)
+	ident, err := membership.LoadIdentity(fs, dir)
 	if err != nil && (!isNotExist(err) || m.ID != 0) {
 		problems = append(problems, err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 )
@@ -179,7 +179,7 @@ func TestFenceOnFullDisk(t *testing.T) {
 		}
 		l.start()
 		full.Store(true)
-		l.node.Fence(seat.Successor(l.node.Table().Cluster, time.Now()))
+		l.node.Fence(membership.Successor(l.node.Table().Cluster, time.Now()))
 		l.kill(0)
 		full.Store(false)
 		if l.start(); !l.node.Status().Succeeded {

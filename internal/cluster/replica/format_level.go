@@ -38,10 +38,10 @@ func (n *Node) refuseOutdated(id ID, level uint64) {
 	q := n.peerLocked(id)
 	hello := q.hello
 	err := fmt.Errorf("%w: node %s at %s has format level %d, and node %s needs level %d: %s",
-		link.ErrProtocol, hello.Seat, hello.Address, level, n.cfg.Seat, needed, step)
+		link.ErrProtocol, hello.MemberName, hello.Address, level, n.cfg.MemberName, needed, step)
 	q.outdated = outdatedPeer{hello.Incarnation, err}
 	n.mu.Unlock()
 	n.log.Error("Refusing a node that runs too old a release: "+step,
-		"node", hello.Seat, "address", hello.Address, "formatLevel", level, "needed", needed)
+		"node", hello.MemberName, "address", hello.Address, "formatLevel", level, "needed", needed)
 	n.mesh.Drop(id, err)
 }

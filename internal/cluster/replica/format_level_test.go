@@ -45,7 +45,7 @@ func TestOutdatedPeerIsRefusedUntilItsUpgrade(t *testing.T) {
 
 // A report from before format level 7 ends early. One without a level has level 0.
 func TestShortReport(t *testing.T) {
-	whole := (&report{Seat: "a", Address: "b:1", Unfit: "u", Reads: 6, Serving: "d"}).encode()
+	whole := (&report{MemberName: "a", Address: "b:1", Unfit: "u", Reads: 6, Serving: "d"}).encode()
 	for last, level := range map[byte]uint64{'u': 0, 'd': 6} {
 		r, err := decodeReport(whole[:slices.Index(whole, last)+1])
 		if !errors.Is(err, errShortReport) || r.Reads != level {

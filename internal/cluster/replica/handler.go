@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/varint"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -23,7 +23,7 @@ func (n *Node) hello() link.Hello {
 	return link.Hello{
 		ID:          ID(id.ID),
 		Cluster:     id.Cluster,
-		Seat:        n.cfg.Seat,
+		MemberName:  n.cfg.MemberName,
 		Incarnation: id.Incarnation,
 		Before:      link.Starts(id.Before),
 		Replicas:    n.cfg.Replicas,
@@ -52,14 +52,14 @@ func (h *handler) Admit(p link.Hello) error {
 		if !p.Empty && n.believes(p.Proof) {
 			n.Fence(p.Cluster)
 		}
-		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {
+		if n.probation.Load() && membership.Related(self.Cluster, p.Cluster) || p.Empty && membership.Succeeds(p.Cluster, self.Cluster) {
 			return fmt.Errorf("an operator recovered a new cluster from one store, but a node of the former cluster is still running (the nodes are at %s and %s): only one of the two clusters can serve", n.address, p.Address)
 		}
-		if seat.Fences(self.Cluster, p.Cluster) {
-			return fmt.Errorf("peer at %s has a store from the former cluster, which a recovery has replaced: move the store directory of %s away, and restart the node that used that directory", p.Address, p.Seat)
+		if membership.Fences(self.Cluster, p.Cluster) {
+			return fmt.Errorf("peer at %s has a store from the former cluster, which a recovery has replaced: move the store directory of %s away, and restart the node that used that directory", p.Address, p.MemberName)
 		}
-		if seat.Fences(p.Cluster, self.Cluster) {
-			return fmt.Errorf("peer at %s belongs to a recovered cluster, which has replaced the cluster of node %s: move the store directory of %s away, and restart the node that used that directory", p.Address, n.cfg.Seat, n.cfg.Seat)
+		if membership.Fences(p.Cluster, self.Cluster) {
+			return fmt.Errorf("peer at %s belongs to a recovered cluster, which has replaced the cluster of node %s: move the store directory of %s away, and restart the node that used that directory", p.Address, n.cfg.MemberName, n.cfg.MemberName)
 		}
 		return fmt.Errorf("peer at %s belongs to cluster %x, but this node belongs to cluster %x: their stores cannot be merged, so only one can be kept", p.Address, p.Cluster, self.Cluster)
 	}
@@ -220,7 +220,7 @@ func (h *handler) Stream(p link.Hello, kind string, conn net.Conn) {
 	case kind == streamSnapshot:
 		n.receiveSnapshot(p, conn)
 	case serve != nil:
-		serve(p.Seat, conn)
+		serve(p.MemberName, conn)
 	}
 }
 

@@ -3,15 +3,15 @@ package replica
 import (
 	"errors"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // loadIdentity reads the identity. If the file is damaged or missing, it returns the copy in the
 // watermark m, if there is one, together with the error.
-func (n *Node) loadIdentity(m watermark) (seat.Identity, error) {
-	ident, err := seat.LoadIdentity(n.fs, n.cfg.Dir)
+func (n *Node) loadIdentity(m watermark) (membership.Identity, error) {
+	ident, err := membership.LoadIdentity(n.fs, n.cfg.Dir)
 	if identityLost(err) {
-		ident = seat.Identity{ID: m.ID, Cluster: m.Cluster, Incarnation: m.Incarnation}
+		ident = membership.Identity{ID: m.ID, Cluster: m.Cluster, Incarnation: m.Incarnation}
 		for i := range ident.Before {
 			ident.Before[i] = m.Incarnation // with a full list, peers accept any earlier incarnation
 		}
@@ -20,7 +20,7 @@ func (n *Node) loadIdentity(m watermark) (seat.Identity, error) {
 }
 
 func identityLost(err error) bool {
-	return isNotExist(err) || isUnreadable(err) || errors.Is(err, seat.ErrIdentity) && !errors.Is(err, errors.ErrUnsupported)
+	return isNotExist(err) || isUnreadable(err) || errors.Is(err, membership.ErrIdentity) && !errors.Is(err, errors.ErrUnsupported)
 }
 
 // openIdentity loads, restores or creates the identity of this directory and durably increases its
@@ -42,7 +42,7 @@ func (n *Node) openIdentity() (watermark, error) {
 		if !isNotExist(err) {
 			n.log.Error("The identity is damaged and has no copy: this node keeps its files and takes a new identity", "error", err)
 		}
-		ident = seat.NewIdentity(n.cfg.Seat)
+		ident = membership.NewIdentity(n.cfg.MemberName)
 		if err := n.moveLogAside(); err != nil { // any existing log belongs to another identity
 			return m, err
 		}
@@ -53,7 +53,7 @@ func (n *Node) openIdentity() (watermark, error) {
 	m.Stopped = m.Stopped && m.Incarnation == ident.Incarnation // a start without a watermark may have followed
 	n.mark.update(func(w *watermark) { *w = m })
 	ident.Begin()
-	ident.Seat = n.cfg.Seat
+	ident.MemberName = n.cfg.MemberName
 	if err := n.saveIdentity(ident); err != nil || !m.Stopped {
 		return m, err
 	}
@@ -62,7 +62,7 @@ func (n *Node) openIdentity() (watermark, error) {
 
 // saveIdentity makes an identity durable and then adopts it. Its copy becomes durable with the next
 // watermark.
-func (n *Node) saveIdentity(ident seat.Identity) error {
+func (n *Node) saveIdentity(ident membership.Identity) error {
 	if err := ident.Save(n.fs, n.cfg.Dir); err != nil {
 		return err
 	}

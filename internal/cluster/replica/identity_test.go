@@ -6,7 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
@@ -49,7 +49,7 @@ func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		original := others(c, l)[0]
 		original.close()
-		twin, err := seat.LoadIdentity(original.mem, "/node")
+		twin, err := membership.LoadIdentity(original.mem, "/node")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 // [S9] If the configured port is 0, the chosen port is kept across restarts.
 func TestPortIsKept(t *testing.T) {
 	cfg := Config{
-		Dir: "/node", FS: vfs.NewMem(), Seat: "s", Replicas: 1, Token: "t",
+		Dir: "/node", FS: vfs.NewMem(), MemberName: "s", Replicas: 1, Token: "t",
 		Bind: "127.0.0.1:0", Network: loopback{}, Machine: &nullMachine{},
 	}
 	var last string

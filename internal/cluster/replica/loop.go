@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -48,7 +48,7 @@ type loop struct {
 	hold          string                  // the election driver's reason for not letting the cluster grow
 	held          bool                    // the reason in hold is the only obstacle to growing the cluster
 	released      []string                // seats that an operator released in this term
-	approvals     map[nodekey.Public]bool // see seat.View; from this term
+	approvals     map[nodekey.Public]bool // see membership.View; from this term
 	chosen        bool                    // an operator chose this node's store for a recovery
 	served        bool                    // this node was chosen for a recovery and has served clients since
 	yielded       bool                    // this node was chosen, but saw another recovered node serve; see yield
@@ -56,7 +56,7 @@ type loop struct {
 	former        [16]byte                // the cluster that the recovered store came from
 	hadLeader     bool                    // the node has had a leader since it started
 
-	table           *seat.Table
+	table           *membership.Table
 	conf            *pb.ConfState
 	recoveryPending bool      // the state still has the former cluster's membership
 	confIndex       wal.Index // index of the last change of conf

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/quorate/quorate/internal/base/varint"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -20,7 +20,7 @@ const membershipFormat = 1
 
 var errMembership = errors.New("malformed membership")
 
-func encodeMembership(conf *pb.ConfState, t *seat.Table) []byte {
+func encodeMembership(conf *pb.ConfState, t *membership.Table) []byte {
 	c, err := proto.Marshal(conf)
 	if err != nil {
 		panic(err) // cannot fail: the message contains only numbers
@@ -29,7 +29,7 @@ func encodeMembership(conf *pb.ConfState, t *seat.Table) []byte {
 	return t.Append(append(b, c...))
 }
 
-func decodeMembership(b []byte) (*pb.ConfState, *seat.Table, error) {
+func decodeMembership(b []byte) (*pb.ConfState, *membership.Table, error) {
 	if len(b) == 0 || b[0] != membershipFormat {
 		return nil, nil, errMembership
 	}
@@ -38,7 +38,7 @@ func decodeMembership(b []byte) (*pb.ConfState, *seat.Table, error) {
 	if err := proto.Unmarshal(d.Bytes(), conf); err != nil || d.Bad {
 		return nil, nil, errMembership
 	}
-	t, err := seat.Decode(d.B)
+	t, err := membership.Decode(d.B)
 	return conf, t, err
 }
 
@@ -94,12 +94,12 @@ func (l *loop) flushChange(index wal.Index) {
 }
 
 // tableAfter returns the seat table after cc, and whether cc applies.
-func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*seat.Table, bool) {
+func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*membership.Table, bool) {
 	joint := len(l.conf.GetVotersOutgoing()) > 0
 	if cc.LeaveJoint() {
 		return l.table, joint
 	}
-	t, err := seat.Decode(cc.GetContext())
+	t, err := membership.Decode(cc.GetContext())
 	if err != nil || joint || l.table == nil || t.Cluster != l.table.Cluster {
 		return nil, false
 	}
@@ -109,7 +109,7 @@ func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*seat.Table, bool) {
 }
 
 // reconfigure proposes a configuration change.
-func (l *loop) reconfigure(t *seat.Table, changes ...*pb.ConfChangeSingle) {
+func (l *loop) reconfigure(t *membership.Table, changes ...*pb.ConfChangeSingle) {
 	cc := &pb.ConfChangeV2{
 		Transition: pb.ConfChangeTransitionAuto.Enum(),
 		Changes:    changes,
@@ -130,9 +130,9 @@ func change(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 }
 
 // nextTable returns a copy of t with the next version number.
-func nextTable(t *seat.Table) *seat.Table {
+func nextTable(t *membership.Table) *membership.Table {
 	c := *t
-	c.Seats = slices.Clone(t.Seats)
+	c.Members = slices.Clone(t.Members)
 	c.Version++
 	return &c
 }

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -32,8 +32,8 @@ func (l *loop) decide() {
 	}
 	l.serveAlone()
 	self := l.n.self.get()
-	view := seat.View{
-		Self:     seat.Peer{ID: self.ID, Seat: l.n.cfg.Seat, Address: l.n.address, Key: l.n.key.Public(), Replicas: l.n.cfg.Replicas},
+	view := membership.View{
+		Self:     membership.Peer{ID: self.ID, MemberName: l.n.cfg.MemberName, Address: l.n.address, Key: l.n.key.Public(), Replicas: l.n.cfg.Replicas},
 		Peers:    l.seatPeers(),
 		Replicas: l.n.cfg.Replicas,
 		Names:    l.n.cfg.Names,
@@ -47,16 +47,16 @@ func (l *loop) decide() {
 
 		Applicants: l.n.seatApplicants(),
 		Approvals:  l.pendingApprovals(),
-		Secret:     seat.NewSecret(),
+		Secret:     membership.NewSecret(),
 		Now:        time.Now(),
 	}
 	if view.Changing {
 		return
 	}
-	l.sendRefusals(seat.Refusals(l.table, view))
-	a := seat.Decide(l.table, view)
+	l.sendRefusals(membership.Refusals(l.table, view))
+	a := membership.Decide(l.table, view)
 	l.noteResize(a)
-	if a.Kind == seat.None || a.Kind == seat.Wait || a.Kind == seat.Refuse {
+	if a.Kind == membership.None || a.Kind == membership.Wait || a.Kind == membership.Refuse {
 		return
 	}
 	t, changes := applyAction(l.table, a, l.n.key)
@@ -64,7 +64,7 @@ func (l *loop) decide() {
 		l.n.log.Warn("Cannot change the cluster membership", "change", a.Kind.String(), "error", err)
 		return
 	}
-	l.n.log.Info("Changing the cluster membership", "change", a.Kind.String(), "seat", a.Seat, "peer", idText(ID(cmp.Or(a.Peer.ID, a.Old))), "reason", a.Why)
+	l.n.log.Info("Changing the cluster membership", "change", a.Kind.String(), "seat", a.MemberName, "peer", idText(ID(cmp.Or(a.Peer.ID, a.Old))), "reason", a.Why)
 	l.reconfigure(t, changes...)
 }
 
@@ -92,12 +92,12 @@ func (l *loop) releasedSeats() []string {
 
 // noteResize records why the number of voters differs from the configuration, and logs the reason
 // when it changes.
-func (l *loop) noteResize(a seat.Action) {
+func (l *loop) noteResize(a membership.Action) {
 	reason := ""
 	switch {
-	case a.Kind == seat.Wait, a.Kind == seat.AddNewcomer, a.Kind == seat.Refuse && l.table.Replicas != l.n.cfg.Replicas:
+	case a.Kind == membership.Wait, a.Kind == membership.AddNewcomer, a.Kind == membership.Refuse && l.table.Replicas != l.n.cfg.Replicas:
 		reason = a.Why
-	case a.Kind != seat.None && a.Kind != seat.Refuse:
+	case a.Kind != membership.None && a.Kind != membership.Refuse:
 		return // the next call records the reason
 	}
 	if reason != "" && reason != l.resizeReason {
@@ -108,38 +108,38 @@ func (l *loop) noteResize(a seat.Action) {
 
 // applyAction returns the seat table after an action, and the matching changes to raft's
 // configuration. key is the leader's.
-func applyAction(old *seat.Table, a seat.Action, key *nodekey.Key) (*seat.Table, []*pb.ConfChangeSingle) {
+func applyAction(old *membership.Table, a membership.Action, key *nodekey.Key) (*membership.Table, []*pb.ConfChangeSingle) {
 	t := nextTable(old)
-	s := t.Named(a.Seat)
+	s := t.Named(a.MemberName)
 	switch a.Kind {
-	case seat.AddLearner:
+	case membership.AddLearner:
 		s.Learner = a.Peer.ID
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddLearnerNode, a.Peer.ID)}
-	case seat.Swap:
-		*s = seat.Member{Name: seatName(s, a.Peer), ID: a.Peer.ID, Address: a.Peer.Address, Incarnation: a.Peer.Incarnation}
+	case membership.Swap:
+		*s = membership.Member{Name: seatName(s, a.Peer), ID: a.Peer.ID, Address: a.Peer.Address, Incarnation: a.Peer.Incarnation}
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Peer.ID), change(pb.ConfChangeRemoveNode, a.Old)}
-	case seat.DropLearner:
+	case membership.DropLearner:
 		s.Learner = 0
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeRemoveNode, a.Old)}
-	case seat.AddNewcomer:
+	case membership.AddNewcomer:
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddLearnerNode, a.Peer.ID)}
-	case seat.DropNewcomer:
+	case membership.DropNewcomer:
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeRemoveNode, a.Old)}
-	case seat.Rename:
-		t.Seats = a.Seats
+	case membership.Rename:
+		t.Members = a.Members
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // already a voter, but the new table needs a log entry
-	case seat.Repin:
+	case membership.Repin:
 		t.WithTrust(a.Trust, key)
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // as above
 	}
-	t.Seats, t.Replicas = a.Seats, len(a.Seats)
+	t.Members, t.Replicas = a.Members, len(a.Members)
 	var changes []*pb.ConfChangeSingle
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		if old.Member(s.ID) == nil {
 			changes = append(changes, change(pb.ConfChangeAddNode, s.ID))
 		}
 	}
-	for _, s := range old.Seats {
+	for _, s := range old.Members {
 		if t.Member(s.ID) == nil {
 			changes = append(changes, change(pb.ConfChangeRemoveNode, s.ID))
 		}
@@ -148,15 +148,15 @@ func applyAction(old *seat.Table, a seat.Action, key *nodekey.Key) (*seat.Table,
 }
 
 // seatName returns the name that seat s gets when p takes it: p's own name, if p has one.
-func seatName(s *seat.Member, p seat.Peer) string {
-	if p.Seat == "" {
+func seatName(s *membership.Member, p membership.Peer) string {
+	if p.MemberName == "" {
 		return s.Name
 	}
-	return p.Seat
+	return p.MemberName
 }
 
 // seatPeers lists the connected nodes and whether each has caught up.
-func (l *loop) seatPeers() []seat.Peer {
+func (l *loop) seatPeers() []membership.Peer {
 	near := make(map[ID]bool)
 	last := l.n.wal.LastIndex()
 	l.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -164,14 +164,14 @@ func (l *loop) seatPeers() []seat.Peer {
 	})
 	l.n.mu.Lock()
 	defer l.n.mu.Unlock()
-	var out []seat.Peer
+	var out []membership.Peer
 	for id, q := range l.n.mu.peers {
 		if !q.up || q.reportedAt < q.since {
 			continue // no report since it connected
 		}
-		out = append(out, seat.Peer{
+		out = append(out, membership.Peer{
 			ID:          uint64(id),
-			Seat:        q.hello.Seat,
+			MemberName:  q.hello.MemberName,
 			Address:     q.hello.Address,
 			Incarnation: q.hello.Incarnation,
 			Key:         q.hello.Proof.Key,

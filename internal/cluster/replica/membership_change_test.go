@@ -16,7 +16,7 @@ func (c *cluster) configured(replicas int, name func(*host) string, hosts ...*ho
 	}
 	for _, h := range hosts {
 		h.tweak = func(cfg *Config) {
-			cfg.Seat, cfg.Replicas, cfg.Names = name(h), replicas, list
+			cfg.MemberName, cfg.Replicas, cfg.Names = name(h), replicas, list
 			cfg.Limits.Surplus = -1
 		}
 	}

@@ -24,7 +24,7 @@ func (l *loop) sendDowntimes() {
 	}
 	payload := []byte{kindDowntimes}
 	l.n.mu.Lock()
-	for _, s := range l.table.Seats {
+	for _, s := range l.table.Members {
 		if downtime, known := l.n.downtimeLocked(ID(s.ID)); known && !s.Vacant {
 			payload = binary.AppendUvarint(payload, s.ID)
 			payload = binary.AppendUvarint(payload, uint64(downtime.Milliseconds()))

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
@@ -17,12 +17,12 @@ const refusalTTL = 5 * time.Second
 // A Stranger is a node whose store belongs to another cluster. This node does not replicate with
 // it.
 type Stranger struct {
-	ID      ID
-	Seat    string
-	Address string
-	Kin     bool // its store and this node's store descend from the same cluster
-	Settled bool // a recovery has replaced one of the two clusters with the other
-	Waiting bool // it was also restored or recovered, and has not served yet
+	ID         ID
+	MemberName string
+	Address    string
+	Kin        bool // its store and this node's store descend from the same cluster
+	Settled    bool // a recovery has replaced one of the two clusters with the other
+	Waiting    bool // it was also restored or recovered, and has not served yet
 }
 
 // refusals records rejected peers, and the master's rejection of this node.
@@ -62,24 +62,26 @@ func (r *refusals) list(own [16]byte) []Stranger {
 	var out []Stranger
 	for id, s := range r.foreign {
 		if s.current() {
-			settled := seat.Fences(s.peer.Cluster, own) || seat.Fences(own, s.peer.Cluster)
-			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own), Settled: settled, Waiting: s.peer.Empty})
+			settled := membership.Fences(s.peer.Cluster, own) || membership.Fences(own, s.peer.Cluster)
+			out = append(out, Stranger{ID: id, MemberName: s.peer.MemberName, Address: s.peer.Address, Kin: membership.Related(s.peer.Cluster, own), Settled: settled, Waiting: s.peer.Empty})
 		} else {
 			delete(r.foreign, id)
 		}
 	}
-	slices.SortFunc(out, func(a, b Stranger) int { return cmp.Or(cmp.Compare(a.Seat, b.Seat), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(out, func(a, b Stranger) int {
+		return cmp.Or(cmp.Compare(a.MemberName, b.MemberName), cmp.Compare(a.ID, b.ID))
+	})
 	return out
 }
 
 // sendRefusals sends each rejected node the reason why it gets no seat, so that the node can log
 // it. This node logs each reason once.
-func (l *loop) sendRefusals(all []seat.Action) {
+func (l *loop) sendRefusals(all []membership.Action) {
 	reasons := make(map[uint64]string, len(all))
 	for _, a := range all {
 		reasons[a.Peer.ID] = a.Why
 		if l.refused[a.Peer.ID] != a.Why {
-			l.n.log.Warn("Not adding a node to the cluster", "seat", a.Peer.Seat, "peer", idText(ID(a.Peer.ID)), "reason", a.Why)
+			l.n.log.Warn("Not adding a node to the cluster", "seat", a.Peer.MemberName, "peer", idText(ID(a.Peer.ID)), "reason", a.Why)
 		}
 		l.n.mesh.Send(ID(a.Peer.ID), link.Urgent, append([]byte{kindRefusal}, a.Why...))
 	}

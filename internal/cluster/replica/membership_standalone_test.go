@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // runStandalone runs a host as a single-node cluster, confirms some batches, and stops it.
@@ -14,7 +14,7 @@ func (c *cluster) runStandalone(h *host) {
 	seats := c.seats
 	c.seats = 1
 	h.start()
-	table := &seat.Table{Replicas: 1, Version: 1, Seats: []seat.Member{{Name: h.name, ID: uint64(h.node.Status().ID)}}}
+	table := &membership.Table{Replicas: 1, Version: 1, Members: []membership.Member{{Name: h.name, ID: uint64(h.node.Status().ID)}}}
 	binary.LittleEndian.PutUint64(table.Cluster[:], c.rng.Uint64())
 	if err := h.node.FoundAll(table.Append(nil)); err != nil {
 		c.t.Fatal(err)

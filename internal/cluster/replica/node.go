@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -52,10 +52,10 @@ type Node struct {
 	fingerprints fingerprintCache
 	record       []byte // the bootstrap record read at open
 
-	trusted     atomic.Pointer[seat.Table] // the latest table with a Trust; nil if there is none
-	disk        atomic.Pointer[Disk]       // see SetDisk
-	serving     atomic.Pointer[string]     // see SetServing
-	edge        atomic.Pointer[Edge]       // see SetEdge
+	trusted     atomic.Pointer[membership.Table] // the latest table with a Trust; nil if there is none
+	disk        atomic.Pointer[Disk]             // see SetDisk
+	serving     atomic.Pointer[string]           // see SetServing
+	edge        atomic.Pointer[Edge]             // see SetEdge
 	unrepaired  atomic.Bool
 	retainAbove atomic.Uint64 // see KeepLog
 	logCeiling  atomic.Int64  // see LimitLog
@@ -310,4 +310,4 @@ func (n *Node) Campaign() {
 }
 
 // Table returns the applied seat table, or nil if the node belongs to no cluster.
-func (n *Node) Table() *seat.Table { return n.Status().Table }
+func (n *Node) Table() *membership.Table { return n.Status().Table }

@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/base/varint"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -23,7 +23,7 @@ const dirStaging = disk.StagingDir
 // startState is the state from which raft starts.
 type startState struct {
 	applied         wal.Index
-	table           *seat.Table // nil if the node belongs to no cluster
+	table           *membership.Table // nil if the node belongs to no cluster
 	conf            *pb.ConfState
 	recoveryPending bool     // table and conf are not yet stored in the Machine
 	chosen          bool     // an operator chose this node's store for a recovery; see recover_force.go
@@ -42,13 +42,13 @@ func (s startState) hasPeers() bool {
 // self holds this node's identity and the incarnations of its peers.
 type self struct {
 	mu       sync.Mutex
-	identity seat.Identity
+	identity membership.Identity
 	orphaned bool     // the node is not a member, but has data from a cluster
 	former   [16]byte // the cluster of the orphaned data; zero if unknown
 	seen     map[ID]uint64
 }
 
-func (s *self) get() seat.Identity {
+func (s *self) get() membership.Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.identity
@@ -223,7 +223,7 @@ func (n *Node) resetIdentity() (startState, error) {
 	if err := n.moveLogAside(); err != nil {
 		return startState{}, err
 	}
-	ident := seat.NewIdentity(n.cfg.Seat)
+	ident := membership.NewIdentity(n.cfg.MemberName)
 	if err := n.saveIdentity(ident); err != nil {
 		return startState{}, err
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // [M4] A node that has its state but has lost its log and its watermark never uses its old identity
@@ -83,11 +83,11 @@ func TestOrphanedStateIsNotReplaced(t *testing.T) {
 			h.start()
 		}
 		c.eventually("links", func() bool { return len(fresh[0].node.up()) == 1 && len(fresh[1].node.up()) == 1 })
-		table, err := seat.Decode(c.table(fresh...))
+		table, err := membership.Decode(c.table(fresh...))
 		if err != nil {
 			t.Fatal(err)
 		}
-		table.Cluster = seat.NewCluster()
+		table.Cluster = membership.NewCluster()
 		if err := fresh[0].node.FoundAll(table.Append(nil)); err != nil {
 			t.Fatal(err)
 		}

@@ -51,7 +51,7 @@ func (l *loop) checkOneWay() {
 		}
 		if age := now - h.since; age >= 2*oneWayDelay && !h.warned {
 			h.warned = true
-			n.log.Warn(text, "node", p.Seat, "address", p.Address, "own", n.address)
+			n.log.Warn(text, "node", p.MemberName, "address", p.Address, "own", n.address)
 		}
 		seen[p.ID] = h
 	}
@@ -143,8 +143,8 @@ func (l *loop) checkBrokerName(id ID, name string) {
 // checkSeatName warns if a peer has this node's member name, which happens when a configuration is
 // copied unchanged.
 func (l *loop) checkSeatName(p link.Hello) {
-	if p.Seat != "" && strings.EqualFold(p.Seat, l.n.cfg.Seat) {
-		l.warnOnce(fmt.Sprintf("The node at %s has the same name as this node, %s. Give each node its own self (--self), or its own hostname and bind", p.Address, p.Seat))
+	if p.MemberName != "" && strings.EqualFold(p.MemberName, l.n.cfg.MemberName) {
+		l.warnOnce(fmt.Sprintf("The node at %s has the same name as this node, %s. Give each node its own self (--self), or its own hostname and bind", p.Address, p.MemberName))
 	}
 }
 

@@ -61,7 +61,7 @@ func TestCopiedConfiguration(t *testing.T) {
 			h.tweak = func(cfg *Config) {
 				cfg.Broker = "orders"
 				if i == 2 {
-					cfg.Broker, cfg.Seat = "billing", "h1"
+					cfg.Broker, cfg.MemberName = "billing", "h1"
 				}
 			}
 		}

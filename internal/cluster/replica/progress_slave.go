@@ -135,7 +135,7 @@ func (n *Node) seatOf(id ID) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if q := n.mu.peers[id]; q != nil {
-		return q.hello.Seat
+		return q.hello.MemberName
 	}
 	return ""
 }

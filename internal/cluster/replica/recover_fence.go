@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -34,7 +34,7 @@ func (n *Node) errSucceeded() error {
 // succeeded reports whether a node is reachable whose cluster was recovered from the cluster own.
 func (r *refusals) succeeded(own [16]byte) bool {
 	for _, s := range r.foreign {
-		if s.current() && !s.peer.Empty && seat.Succeeds(s.peer.Cluster, own) {
+		if s.current() && !s.peer.Empty && membership.Succeeds(s.peer.Cluster, own) {
 			return true
 		}
 	}
@@ -55,7 +55,7 @@ func (n *Node) seesRelatedCluster() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range n.mu.refusals.foreign {
-		if s.current() && seat.Related(s.peer.Cluster, own) {
+		if s.current() && membership.Related(s.peer.Cluster, own) {
 			return true
 		}
 	}
@@ -69,7 +69,7 @@ func (n *Node) seesOriginalQuorum() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range n.mu.refusals.foreign {
-		original := seat.Succeeds(own, s.peer.Cluster) && !seat.Fences(own, s.peer.Cluster)
+		original := membership.Succeeds(own, s.peer.Cluster) && !membership.Fences(own, s.peer.Cluster)
 		if original && s.current() && n.believes(s.peer.Proof) {
 			if count++; count > s.peer.Replicas/2 {
 				return true
@@ -88,7 +88,7 @@ func (l *loop) seekingSuccessor() bool {
 // Fence removes the node from raft, now and at every later start, if the given cluster serves and is a
 // successor of the node's cluster. Fence waits for the disk.
 func (n *Node) Fence(cluster [16]byte) {
-	if seat.Fences(cluster, n.self.get().Cluster) {
+	if membership.Fences(cluster, n.self.get().Cluster) {
 		n.retire()
 	}
 }

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // A cluster that has lost a majority of its stores can neither confirm messages nor elect a leader.
@@ -70,7 +70,7 @@ func Finished(fs vfs.FS, dir string) error {
 	}
 	_, err := fs.Stat(fs.PathJoin(dir, Unfinished))
 	unfinished := err == nil
-	if _, err := seat.LoadIdentity(fs, dir); isNotExist(err) {
+	if _, err := membership.LoadIdentity(fs, dir); isNotExist(err) {
 		phase, err := readAll(fs, fs.PathJoin(dir+Fresh, Unfinished))
 		_, restoring := fs.Stat(fs.PathJoin(dir, Restoring))
 		unfinished = unfinished || err == nil && string(phase) == Ready || restoring == nil
@@ -106,7 +106,7 @@ func (n *Node) ContinueAlone() error {
 		return fmt.Errorf("%w: the cluster was changing its size", ErrNoSurvivor)
 	}
 	former := st.Table.Cluster
-	return n.writeRecovery(recoveryRecord{next: seat.Successor(former, time.Now()), former: former})
+	return n.writeRecovery(recoveryRecord{next: membership.Successor(former, time.Now()), former: former})
 }
 
 // Choose selects the store of this node, which ran standalone, as the data of the cluster. The node
@@ -163,8 +163,8 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 		latest = s.table // applying the log finds the damage
 	}
 	s.conf = &pb.ConfState{Voters: []uint64{ident.ID}}
-	s.table = &seat.Table{Cluster: ident.Cluster, Replicas: 1, Version: s.table.Version + 1, Trust: latest.Trust.Inherited(),
-		Seats: []seat.Member{{Name: n.cfg.Seat, ID: ident.ID, Incarnation: ident.Incarnation}}}
+	s.table = &membership.Table{Cluster: ident.Cluster, Replicas: 1, Version: s.table.Version + 1, Trust: latest.Trust.Inherited(),
+		Members: []membership.Member{{Name: n.cfg.MemberName, ID: ident.ID, Incarnation: ident.Incarnation}}}
 	s.recoveryPending, s.chosen, s.served = true, true, r.served
 	n.log.Warn("Starting a new single-node cluster from this store, as requested by an operator", "cluster", fmt.Sprintf("%x", ident.Cluster))
 	return s, nil
@@ -172,9 +172,9 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 
 // expectsRecovery reports whether a node whose state has the table t must have a recovery record. That
 // table is from the former cluster, or lists only this node in a recovered cluster.
-func (n *Node) expectsRecovery(t *seat.Table) bool {
+func (n *Node) expectsRecovery(t *membership.Table) bool {
 	own := n.self.get()
-	return seat.Succeeds(own.Cluster, t.Cluster) || seat.Chosen(own.Cluster) && t.Replicas == 1 && t.Seats[0].ID == own.ID
+	return membership.Succeeds(own.Cluster, t.Cluster) || membership.Chosen(own.Cluster) && t.Replicas == 1 && t.Members[0].ID == own.ID
 }
 
 // startsOnProbation reports whether this node was chosen for a recovery and has not served. Such a node must

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
 // forceRecover starts a new cluster from a stopped host's store, as an operator would.
 func (c *cluster) forceRecover(h *host) {
 	c.t.Helper()
-	ident, err := seat.LoadIdentity(h.mem, "/node")
+	ident, err := membership.LoadIdentity(h.mem, "/node")
 	if err == nil {
 		err = h.mem.Remove("/node/IDENTITY")
 	}
@@ -527,7 +527,7 @@ func TestContinueAloneDuringResizeIsRefused(t *testing.T) {
 		removed := others(c, master)[0]
 		before := removed.node.Status()
 		_ = master.node.do(func(l *loop) error {
-			table, changes := applyAction(l.table, seat.Action{Kind: seat.Resize, Seats: []seat.Member{*l.table.Member(uint64(l.id))}}, nil)
+			table, changes := applyAction(l.table, membership.Action{Kind: membership.Resize, Members: []membership.Member{*l.table.Member(uint64(l.id))}}, nil)
 			l.reconfigure(table, changes...)
 			return nil
 		})

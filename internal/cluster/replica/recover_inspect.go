@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/varint"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -36,10 +36,10 @@ type Loss struct {
 
 // A Survivor describes a store that no node has open.
 type Survivor struct {
-	Identity seat.Identity // has no cluster if the node moved a damaged log aside
-	Loss     *Loss         // nil if unknown
-	GivenUp  bool          // the node has seen a successor: a cluster that was recovered from the node's own cluster
-	Chosen   bool          // an operator recovered a new cluster from this store, and it has not served yet
+	Identity membership.Identity // has no cluster if the node moved a damaged log aside
+	Loss     *Loss               // nil if unknown
+	GivenUp  bool                // the node has seen a successor: a cluster that was recovered from the node's own cluster
+	Chosen   bool                // an operator recovered a new cluster from this store, and it has not served yet
 }
 
 // Survey reads the metadata of the store in dir without modifying it.
@@ -63,15 +63,15 @@ func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 }
 
 // MemberTable returns the latest seat table of the store in dir, including changes that are only in its
-// log. membership is the membership in the Machine's state.
-func MemberTable(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership []byte) (*seat.Table, error) {
+// log. stored is the membership in the Machine's state.
+func MemberTable(fs vfs.FS, dir string, log *wal.Log, from wal.Index, stored []byte) (*membership.Table, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
-	var t *seat.Table
+	var t *membership.Table
 	if b, err := n.readMeta(fileBootstrap); err == nil && len(b) > 1 {
-		t, _ = seat.Decode(b[1:])
+		t, _ = membership.Decode(b[1:])
 	}
-	if len(membership) > 0 {
-		_, held, err := decodeMembership(membership)
+	if len(stored) > 0 {
+		_, held, err := decodeMembership(stored)
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +85,7 @@ func MemberTable(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership
 		for _, e := range entries {
 			cc := &pb.ConfChangeV2{}
 			if e.Kind != 0 && proto.Unmarshal(e.Data, cc) == nil && !cc.LeaveJoint() {
-				if next, err := seat.Decode(cc.GetContext()); err == nil {
+				if next, err := membership.Decode(cc.GetContext()); err == nil {
 					t = next
 				}
 			}

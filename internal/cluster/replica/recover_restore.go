@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -28,20 +28,20 @@ func ClusterOf(membership []byte) ([16]byte, error) {
 // cluster old. The new cluster starts with one voter and adds empty nodes. dir must not have an
 // identity yet. The identity is the commit point.
 func Refound(fs vfs.FS, dir string, old [16]byte) error {
-	return refound(fs, dir, old, seat.Successor(old, time.Now()))
+	return refound(fs, dir, old, membership.Successor(old, time.Now()))
 }
 
 // RefoundBeside is like Refound, but the new cluster never fences the members of the old one.
 func RefoundBeside(fs vfs.FS, dir string, old [16]byte) error {
-	return refound(fs, dir, old, seat.Offshoot(old, time.Now()))
+	return refound(fs, dir, old, membership.Offshoot(old, time.Now()))
 }
 
 func refound(fs vfs.FS, dir string, old, next [16]byte) error {
-	if _, err := seat.LoadIdentity(fs, dir); !isNotExist(err) {
+	if _, err := membership.LoadIdentity(fs, dir); !isNotExist(err) {
 		return errors.Join(fmt.Errorf("%s already has an identity: %w", dir, ErrFounded), err)
 	}
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
-	ident := seat.NewIdentity("")
+	ident := membership.NewIdentity("")
 	ident.Cluster = next
 	if err := n.writeRecovery(recoveryRecord{next: ident.Cluster, former: old}); err != nil {
 		return err
@@ -77,18 +77,18 @@ func TakeFounding(fs vfs.FS, dir, to string) error {
 // Founding returns the bootstrap position and initial membership of the store in dir. The Machine's
 // state may not have reached that position yet. The index is 0 if the node did not take part in the
 // bootstrap.
-func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, membership []byte, err error) {
+func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, stored []byte, err error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	b, err := n.readMeta(fileBootstrap)
 	if err != nil || len(b) == 0 {
 		return 0, 0, nil, err
 	}
-	t, err := seat.Decode(b[1:])
+	t, err := membership.Decode(b[1:])
 	if err != nil {
 		return 0, 0, nil, fmt.Errorf("bootstrap record: %w", err)
 	}
-	_, membership = bootstrapMembership(t)
-	return bootstrapIndex, bootstrapTerm, membership, nil
+	_, stored = bootstrapMembership(t)
+	return bootstrapIndex, bootstrapTerm, stored, nil
 }
 
 // Committed returns committed entries starting at from, up to maxBytes but at least one. It also

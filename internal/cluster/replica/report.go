@@ -15,31 +15,31 @@ import (
 // report is the status that a node sends to its peers every 200 ms, and immediately when its role
 // or leader changes [M2].
 type report struct {
-	Seat, Address string
-	Role          Role
-	Term          uint64
-	Leader        ID
-	LastTerm      uint64
-	LastIndex     wal.Index
-	Weight        int
-	Unfit         string
-	Founded       bool
-	Keep          wal.Index // leader only: slaves still need the entries after this index
-	LogBytes      uint64    // size of the log; LogEntries is its number of entries
-	LogEntries    uint64
-	Coming        wal.Index  // leader only: slaves that are catching up need the entries after this index
-	Disk          Disk       // Room is -1 if the node has failed
-	Reads         uint64     // see Config.Reads
-	Serving       string     // see SetServing
-	Edge          Edge       // see SetEdge
-	Settings      string     // see Config.Settings
-	Preference    Preference // see SetPreference
-	Awaited       uint64     // see durableAwaitedVersion
-	Condition     condition
-	Commit        wal.Index
-	Unrepaired    bool     // see SetUnrepaired
-	Lost          Position // see watermark.Lost
-	Obstacle      string   // see Status
+	MemberName, Address string
+	Role                Role
+	Term                uint64
+	Leader              ID
+	LastTerm            uint64
+	LastIndex           wal.Index
+	Weight              int
+	Unfit               string
+	Founded             bool
+	Keep                wal.Index // leader only: slaves still need the entries after this index
+	LogBytes            uint64    // size of the log; LogEntries is its number of entries
+	LogEntries          uint64
+	Coming              wal.Index  // leader only: slaves that are catching up need the entries after this index
+	Disk                Disk       // Room is -1 if the node has failed
+	Reads               uint64     // see Config.Reads
+	Serving             string     // see SetServing
+	Edge                Edge       // see SetEdge
+	Settings            string     // see Config.Settings
+	Preference          Preference // see SetPreference
+	Awaited             uint64     // see durableAwaitedVersion
+	Condition           condition
+	Commit              wal.Index
+	Unrepaired          bool     // see SetUnrepaired
+	Lost                Position // see watermark.Lost
+	Obstacle            string   // see Status
 
 	Flush, RoundTrip time.Duration // see Status
 
@@ -89,7 +89,7 @@ func (r *report) encode() []byte {
 	}
 	b = binary.AppendVarint(b, int64(r.Weight))
 	b = appendBool(b, r.Founded)
-	for _, s := range [...]string{r.Seat, r.Address, r.Unfit} {
+	for _, s := range [...]string{r.MemberName, r.Address, r.Unfit} {
 		b = appendText(b, s)
 	}
 	for _, v := range [...]uint64{uint64(r.Coming), uint64(max(r.Disk.Room, -1)) + 1, uint64(r.Disk.Used), r.Reads} {
@@ -120,7 +120,7 @@ func decodeReport(p []byte) (report, error) {
 	r.LogBytes, r.LogEntries = d.Uvarint(), d.Uvarint()
 	r.Weight = int(d.Varint())
 	r.Founded = d.Uvarint() == 1
-	r.Seat, r.Address, r.Unfit = d.Text(), d.Text(), d.Text()
+	r.MemberName, r.Address, r.Unfit = d.Text(), d.Text(), d.Text()
 	r.Coming = wal.Index(d.Uvarint())
 	r.Disk.Room = int64(min(d.Uvarint(), spaceUnknown+1) - 1) // the encoding adds 1
 	r.Disk.Used = int64(min(d.Uvarint(), math.MaxInt64))
@@ -147,7 +147,7 @@ func decodeReport(p []byte) (report, error) {
 func (l *loop) report() {
 	v, lost := l.n.Status(), l.n.mark.get().Lost
 	r := report{
-		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
+		MemberName: v.MemberName, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
 		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(), Lost: lost,

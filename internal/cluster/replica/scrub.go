@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/scrub"
 )
 
@@ -15,7 +15,7 @@ func (n *Node) Scrub(p *scrub.Pass) error {
 		return err
 	}
 	err := p.Check(n.fs, n.path(fileIdentity), func() bool { return true }, func(f *scrub.File) error {
-		_, err := seat.LoadIdentity(f.FS(), n.cfg.Dir)
+		_, err := membership.LoadIdentity(f.FS(), n.cfg.Dir)
 		return err
 	})
 	for _, name := range slices.Sorted(maps.Keys(metaMagic)) {

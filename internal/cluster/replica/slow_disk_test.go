@@ -75,7 +75,7 @@ func TestSlowSlaveIsNotChosen(t *testing.T) {
 			c.converge()
 			for _, p := range fast.node.Status().Peers {
 				if p.Slow != (p.ID == slow.node.Status().ID) {
-					t.Errorf("%s: slow %v with a flush time of %v", p.Seat, p.Slow, p.Flush)
+					t.Errorf("%s: slow %v with a flush time of %v", p.MemberName, p.Slow, p.Flush)
 				}
 			}
 			if err := l.node.HandOver(t.Context()); err != nil || c.leader() != fast {

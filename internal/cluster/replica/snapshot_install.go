@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/base/varint"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -87,7 +87,7 @@ func (n *Node) announceInstalled(index wal.Index) error {
 	return nil
 }
 
-func (l *loop) installed(index wal.Index, conf *pb.ConfState, table *seat.Table) {
+func (l *loop) installed(index wal.Index, conf *pb.ConfState, table *membership.Table) {
 	l.unstage()
 	l.attach.near, l.installing = false, false
 	if index <= l.confIndex {

@@ -28,7 +28,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 		victim.start()
 		c.eventually("the new identity holds the seat", func() bool {
 			t := l.node.Status().Table
-			for _, s := range t.Seats {
+			for _, s := range t.Members {
 				if s.Name == victim.name && ID(s.ID) == victim.node.Status().ID {
 					return ID(s.ID) != old
 				}

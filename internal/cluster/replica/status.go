@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -32,37 +32,37 @@ func (r Role) String() string {
 
 // Status is a point-in-time copy of a node's state.
 type Status struct {
-	ID        ID
-	Seat      string
-	Role      Role
-	Term      uint64
-	Leader    ID // 0 if unknown
-	LastIndex wal.Index
-	LastTerm  uint64
-	Commit    wal.Index
-	Applied   wal.Index
-	Table     *seat.Table // nil until the node belongs to a cluster; must not be modified
-	Peers     []PeerStatus
-	Failed    error  // why the node left raft
-	Behind    string // why this node has not yet caught up with the leader; empty if it has
-	Unfit     string // why the node is not eligible for election; empty if it is
-	Damage    string // the node has lost data and has not caught up since; empty otherwise
-	Stuck     bool   // the current disk write has taken longer than Limits.AppendSlow
-	Voting    bool   // this node's vote, for itself or another node, is being flushed
-	Joining   ID     // voter that an unfinished joint change adds; the cluster tolerates no further disk loss until then
-	Founded   bool   // the node belongs to a cluster
-	Empty     bool   // the node has no store: it may bootstrap, or wait to be added
-	Remains   bool   // the node belongs to no cluster but has orphaned data
-	Alone     bool   // the node is the only voter, is configured for more replicas, and must not serve yet
-	Chosen    bool   // with Alone: an operator chose this node for a recovery, and it is looking for former members
-	Succeeded bool   // a recovery replaced this node's cluster, so it must not start an election
-	Held      bool   // with Alone: only Hold prevents the cluster from growing
-	Resizing  string // leader only: why the number of voters differs from the configuration
-	Learners  []ID   // nodes that receive the log but do not vote yet
-	Refused   string // why the master does not add this node to the cluster
-	Yielded   bool   // with Chosen: a related cluster may have served instead, so this node waits for Choose
-	Strangers []Stranger
-	NoLinks   map[string]string // connection errors that an operator must fix, by address
+	ID         ID
+	MemberName string
+	Role       Role
+	Term       uint64
+	Leader     ID // 0 if unknown
+	LastIndex  wal.Index
+	LastTerm   uint64
+	Commit     wal.Index
+	Applied    wal.Index
+	Table      *membership.Table // nil until the node belongs to a cluster; must not be modified
+	Peers      []PeerStatus
+	Failed     error  // why the node left raft
+	Behind     string // why this node has not yet caught up with the leader; empty if it has
+	Unfit      string // why the node is not eligible for election; empty if it is
+	Damage     string // the node has lost data and has not caught up since; empty otherwise
+	Stuck      bool   // the current disk write has taken longer than Limits.AppendSlow
+	Voting     bool   // this node's vote, for itself or another node, is being flushed
+	Joining    ID     // voter that an unfinished joint change adds; the cluster tolerates no further disk loss until then
+	Founded    bool   // the node belongs to a cluster
+	Empty      bool   // the node has no store: it may bootstrap, or wait to be added
+	Remains    bool   // the node belongs to no cluster but has orphaned data
+	Alone      bool   // the node is the only voter, is configured for more replicas, and must not serve yet
+	Chosen     bool   // with Alone: an operator chose this node for a recovery, and it is looking for former members
+	Succeeded  bool   // a recovery replaced this node's cluster, so it must not start an election
+	Held       bool   // with Alone: only Hold prevents the cluster from growing
+	Resizing   string // leader only: why the number of voters differs from the configuration
+	Learners   []ID   // nodes that receive the log but do not vote yet
+	Refused    string // why the master does not add this node to the cluster
+	Yielded    bool   // with Chosen: a related cluster may have served instead, so this node waits for Choose
+	Strangers  []Stranger
+	NoLinks    map[string]string // connection errors that an operator must fix, by address
 
 	Key        nodekey.Public
 	Keys       []nodekey.Public // the keys that this node admits; empty if it admits all
@@ -82,34 +82,34 @@ type Status struct {
 
 // PeerStatus is a node's view of another node.
 type PeerStatus struct {
-	ID        ID
-	Seat      string
-	Address   string
-	Key       nodekey.Public
-	Up        bool          // connected in both directions
-	Encrypted bool          // both connections use TLS
-	Heard     time.Duration // time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
-	Reported  bool          // the peer has sent a report, so the fields below are valid
-	LastTerm  uint64
-	LastIndex wal.Index
-	Match     wal.Index     // leader only: highest index known to be replicated to the peer
-	Behind    bool          // leader only: the peer has not come near the end of the log since it connected
-	Late      time.Duration // leader only: time since the peer last had the whole log; 0 if it has the whole log now
-	Weight    int
-	Unfit     bool
-	WhyUnfit  string
-	Damaged   bool   // see Status.Damage
-	Diverged  bool   // the peer has failed with ErrDiverged
-	Disk      Disk   // Room is -1 if the peer has failed
-	Reads     uint64 // the peer's Config.Reads; 0 until its first report on this connection
-	Role      Role
-	Term      uint64
-	Leader    ID
-	Founded   bool
-	Empty     bool   // the peer had no store when it connected
-	Serving   string // see SetServing
-	Settings  string // see Config.Settings; empty until the first report on this connection
-	Edge      Edge   // see SetEdge; zero until the first report on this connection
+	ID         ID
+	MemberName string
+	Address    string
+	Key        nodekey.Public
+	Up         bool          // connected in both directions
+	Encrypted  bool          // both connections use TLS
+	Heard      time.Duration // time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
+	Reported   bool          // the peer has sent a report, so the fields below are valid
+	LastTerm   uint64
+	LastIndex  wal.Index
+	Match      wal.Index     // leader only: highest index known to be replicated to the peer
+	Behind     bool          // leader only: the peer has not come near the end of the log since it connected
+	Late       time.Duration // leader only: time since the peer last had the whole log; 0 if it has the whole log now
+	Weight     int
+	Unfit      bool
+	WhyUnfit   string
+	Damaged    bool   // see Status.Damage
+	Diverged   bool   // the peer has failed with ErrDiverged
+	Disk       Disk   // Room is -1 if the peer has failed
+	Reads      uint64 // the peer's Config.Reads; 0 until its first report on this connection
+	Role       Role
+	Term       uint64
+	Leader     ID
+	Founded    bool
+	Empty      bool   // the peer had no store when it connected
+	Serving    string // see SetServing
+	Settings   string // see Config.Settings; empty until the first report on this connection
+	Edge       Edge   // see SetEdge; zero until the first report on this connection
 
 	// Outdated is true if the peer has not yet completed a membership change that this node has
 	// completed. After a replacement, an outdated peer still needs the old voters for an election.
@@ -131,7 +131,7 @@ type view struct {
 	last            wal.Index
 	lastTerm        uint64
 	commit, applied wal.Index
-	table           *seat.Table
+	table           *membership.Table
 	joining         ID
 	awaited         uint64 // see awaitedVersion
 	founded         bool
@@ -150,7 +150,7 @@ func (n *Node) Status() Status {
 	defer n.mu.Unlock()
 	v := n.mu.view
 	s := Status{
-		ID: ID(ident.ID), Seat: n.cfg.Seat, Role: v.role, Term: v.term, Leader: v.leader,
+		ID: ID(ident.ID), MemberName: n.cfg.MemberName, Role: v.role, Term: v.term, Leader: v.leader,
 		LastIndex: v.last, LastTerm: v.lastTerm, Commit: v.commit, Applied: v.applied,
 		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: n.fenced.Load(), Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(ident.Cluster),
 		Table: v.table, Behind: v.behind, Joining: v.joining, Failed: n.mu.failed, Founded: v.founded, Empty: !v.founded && !remains, Remains: !v.founded && remains,
@@ -201,7 +201,7 @@ func (n *Node) Status() Status {
 func (q *peer) status(id ID) PeerStatus {
 	r := &q.report
 	s := PeerStatus{
-		ID: id, Seat: q.hello.Seat, Address: q.hello.Address, Key: q.hello.Proof.Key, Up: q.up, Reported: q.reportedAt != 0,
+		ID: id, MemberName: q.hello.MemberName, Address: q.hello.Address, Key: q.hello.Proof.Key, Up: q.up, Reported: q.reportedAt != 0,
 		LastTerm: r.LastTerm, LastIndex: r.LastIndex, Weight: r.Weight,
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}

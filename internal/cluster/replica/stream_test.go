@@ -38,7 +38,7 @@ func TestEdgeIsReported(t *testing.T) {
 		for _, want := range []Edge{{Runs: true, Admitted: true, Connections: 300}, {Accepts: true, Draining: true}, {}} {
 			s.node.SetEdge(want)
 			c.eventually("the leader has the report", func() bool {
-				return slices.ContainsFunc(l.node.Status().Peers, func(p PeerStatus) bool { return p.Seat == s.name && p.Edge == want })
+				return slices.ContainsFunc(l.node.Status().Peers, func(p PeerStatus) bool { return p.MemberName == s.name && p.Edge == want })
 			})
 		}
 	})

@@ -211,7 +211,7 @@ func (l *loop) responsive(id ID) bool {
 
 // memberName returns the name of a member, even if it has never connected to this node.
 func (l *loop) memberName(id ID) string {
-	for _, m := range l.table.Seats {
+	for _, m := range l.table.Members {
 		if ID(m.ID) == id {
 			return m.Name
 		}

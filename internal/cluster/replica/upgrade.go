@@ -16,7 +16,7 @@ func (n *Node) HasPins() bool { return n.trusted.Load() != nil }
 // checkHasKey refuses a node of release 0.4, and with it every unencrypted link, once the keys are pinned.
 func (n *Node) checkHasKey(p link.Hello) error {
 	if p.Proof.Key.IsZero() && n.trusted.Load() != nil {
-		return fmt.Errorf("%w: node %.100s runs release 0.4 or older, but the cluster has been upgraded: upgrade that node", link.ErrProtocol, p.Seat)
+		return fmt.Errorf("%w: node %.100s runs release 0.4 or older, but the cluster has been upgraded: upgrade that node", link.ErrProtocol, p.MemberName)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -35,7 +35,7 @@ func CheckLog(fs vfs.FS, dir string, log *wal.Log) error {
 }
 
 // adoptWatermark passes a standby's watermark to its new identity, which would otherwise ignore it.
-func (n *Node) adoptWatermark(ident seat.Identity) error {
+func (n *Node) adoptWatermark(ident membership.Identity) error {
 	m, err := n.readWatermark()
 	if err == nil && (m.ID != 0 || m.Flushed.Index == 0) {
 		return nil

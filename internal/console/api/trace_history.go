@@ -115,7 +115,7 @@ func (c *call) gatherHistory(q HistoryQuery) (terms []HistoryTerm, silent []stri
 	var mu sync.Mutex
 	for _, m := range c.s.Status().Members {
 		asking.Go(func() {
-			found, err := c.historyOf(ctx, m.Seat, q)
+			found, err := c.historyOf(ctx, m.MemberName, q)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
@@ -123,9 +123,9 @@ func (c *call) gatherHistory(q HistoryQuery) (terms []HistoryTerm, silent []stri
 				terms = append(terms, found...)
 			case m.Vacant:
 			case !m.Up:
-				silent = append(silent, m.Seat+" is down or unreachable.")
+				silent = append(silent, m.MemberName+" is down or unreachable.")
 			default:
-				silent = append(silent, fmt.Sprintf("%s did not provide its history: %v.", m.Seat, err))
+				silent = append(silent, fmt.Sprintf("%s did not provide its history: %v.", m.MemberName, err))
 			}
 		})
 	}

@@ -147,8 +147,8 @@ var replicationClass = class{java: "org.apache.activemq.leveldb.replicated.Repli
 			return rows
 		}
 		for _, m := range v.st.Members {
-			if m.Seat != v.st.Node && !m.Vacant {
-				rows = append(rows, object{{"nodeId", m.Seat}, {"remoteAddress", m.Address}, {"attached", m.Up && !m.Learning}, {"position", m.Position}})
+			if m.MemberName != v.st.Node && !m.Vacant {
+				rows = append(rows, object{{"nodeId", m.MemberName}, {"remoteAddress", m.Address}, {"attached", m.Up && !m.Learning}, {"position", m.Position}})
 			}
 		}
 		return rows
@@ -162,7 +162,7 @@ func replicationStatus(st *console.Status) string {
 		attached, attaching := 0, 0
 		for _, m := range st.Members {
 			switch {
-			case m.Seat == st.Node || !m.Up:
+			case m.MemberName == st.Node || !m.Up:
 			case m.Learning:
 				attaching++
 			default:

@@ -85,7 +85,7 @@ func (p *page) members(st console.Status) {
 		{"quorate_member_preferred", "1 if the member is connected and is configured as the preferred master.", func(m *console.Member) float64 { return boolValue(m.Preferred) }},
 		{"quorate_member_slow", "1 if the member's disk is much slower than those of the other members.", func(m *console.Member) float64 { return boolValue(m.Slow) }},
 		{"quorate_member_config_differs", "1 if the member is connected, and its settings, users or permissions differ from this node's.", func(m *console.Member) float64 {
-			return boolValue(slices.ContainsFunc(st.ConfigMismatches, func(c console.ConfigMismatch) bool { return c.Node == m.Seat }))
+			return boolValue(slices.ContainsFunc(st.ConfigMismatches, func(c console.ConfigMismatch) bool { return c.Node == m.MemberName }))
 		}},
 		{"quorate_member_version_differs", "1 if the member is connected, and runs another version than this node.", func(m *console.Member) float64 { return boolValue(m.Version != "" && m.Version != st.Version) }},
 		{"quorate_member_position", "Index of the last log entry that the member is known to have.", func(m *console.Member) float64 { return float64(m.Position) }},
@@ -93,7 +93,7 @@ func (p *page) members(st console.Status) {
 		{"quorate_member_lag_seconds", "Time since the member was last fully caught up. Only the master's value is meaningful.", func(m *console.Member) float64 { return float64(m.Late) / 1000 }},
 		{"quorate_member_silent_seconds", "Time since the last contact with a member that is down.", func(m *console.Member) float64 { return float64(m.SilentFor) / 1000 }},
 	} {
-		each(p, c.name, c.help, st.Members, func(m *console.Member) (labelSet, float64) { return labels("member", m.Seat), c.value(m) })
+		each(p, c.name, c.help, st.Members, func(m *console.Member) (labelSet, float64) { return labels("member", m.MemberName), c.value(m) })
 	}
 }
 
@@ -108,7 +108,7 @@ func (p *page) edges(st console.Status) {
 		{"quorate_member_accepting", "1 if the member accepts new clients, 0 if it is drained or its client ports are closed. Only for members that accept clients as slaves.",
 			func(m *console.Member) float64 { return boolValue(m.Edge == console.EdgeAccepting) }},
 	} {
-		each(p, c.name, c.help, edges, func(m *console.Member) (labelSet, float64) { return labels("member", m.Seat), c.value(m) })
+		each(p, c.name, c.help, edges, func(m *console.Member) (labelSet, float64) { return labels("member", m.MemberName), c.value(m) })
 	}
 }
 

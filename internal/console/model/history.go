@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/console/history"
+	"github.com/quorate/quorate/internal/console/charts"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -50,7 +50,7 @@ type HistoryExchange interface {
 }
 
 // HistoryExchange returns this node's end of the exchange.
-func (m *Model) HistoryExchange() HistoryExchange { return m.history }
+func (m *Model) HistoryExchange() HistoryExchange { return m.charts }
 
 // RecordHistory samples the node until ctx is done. On the master, it passes each sample to
 // broadcast, for the HistoryExchange of the other nodes.
@@ -59,7 +59,7 @@ func (m *Model) RecordHistory(ctx context.Context, broadcast func(payload []byte
 	const margin = 100 * time.Millisecond
 	for last := time.Now(); ; {
 		now := m.now()
-		if timing.Sleep(ctx, now.Truncate(history.Interval).Add(history.Interval+margin).Sub(now)) != nil {
+		if timing.Sleep(ctx, now.Truncate(charts.Interval).Add(charts.Interval+margin).Sub(now)) != nil {
 			return
 		}
 		elapsed := time.Since(last)
@@ -84,11 +84,11 @@ func (m *Model) SampleHistory(ctx context.Context, now time.Time, elapsed time.D
 	status := m.Status()
 	b, err := m.Node.Serving()
 	if err != nil {
-		m.history.Skip()
+		m.charts.Skip()
 		return nil
 	}
 	figures, usage, process := m.Figures(), b.Usage(), ReadProcess()
-	g := history.Gauges{
+	g := charts.Gauges{
 		Commits: figures.Commits, Lag: map[string]time.Duration{}, DiskFree: map[string]int64{}, StoreUsed: usage.Store, TempUsed: usage.Temp,
 		MessageMemory: usage.Memory, ProcessMemory: int64(process.HeapSystem + process.OtherUsed), MemoryLimit: m.Facts().Memory,
 	}
@@ -99,18 +99,18 @@ func (m *Model) SampleHistory(ctx context.Context, now time.Time, elapsed time.D
 		g.DiskFree[status.Node] = figures.DiskRoom
 	}
 	for _, member := range status.Members {
-		if member.Seat != status.Node && member.Up {
-			g.Lag[member.Seat] = time.Duration(member.Late) * time.Millisecond
+		if member.MemberName != status.Node && member.Up {
+			g.Lag[member.MemberName] = time.Duration(member.Late) * time.Millisecond
 		}
 	}
-	return m.history.Sample(ctx, b, &g, now, elapsed)
+	return m.charts.Sample(ctx, b, &g, now, elapsed)
 }
 
 // ClusterHistory returns the cluster-wide series of a range: "10m", "1h" or "24h". An empty name
 // selects "10m". It works on every node.
 func (m *Model) ClusterHistory(rangeName string) (History, error) {
-	return m.readHistory(rangeName, func(r history.Range, now time.Time) ([]history.Series, bool) {
-		return m.history.Cluster(r, now), true
+	return m.readHistory(rangeName, func(r charts.Range, now time.Time) ([]charts.Series, bool) {
+		return m.charts.Cluster(r, now), true
 	})
 }
 
@@ -124,17 +124,17 @@ func (m *Model) QueueHistory(queue, rangeName string) (History, error) {
 	if _, exists := b.Destination(d); !exists {
 		return History{}, fmt.Errorf("%w: %s does not exist", ErrMissing, d)
 	}
-	return m.readHistory(rangeName, func(r history.Range, now time.Time) ([]history.Series, bool) {
-		return m.history.Queue(queue, r, now)
+	return m.readHistory(rangeName, func(r charts.Range, now time.Time) ([]charts.Series, bool) {
+		return m.charts.Queue(queue, r, now)
 	})
 }
 
-func (m *Model) readHistory(rangeName string, read func(history.Range, time.Time) ([]history.Series, bool)) (History, error) {
-	i := slices.IndexFunc(history.Ranges[:], func(r history.Range) bool { return rangeName == "" || r.Name == rangeName })
+func (m *Model) readHistory(rangeName string, read func(charts.Range, time.Time) ([]charts.Series, bool)) (History, error) {
+	i := slices.IndexFunc(charts.Ranges[:], func(r charts.Range) bool { return rangeName == "" || r.Name == rangeName })
 	if i < 0 {
 		return History{}, fmt.Errorf("%w: range=%q must be 10m, 1h or 24h", ErrBad, rangeName)
 	}
-	r, now := history.Ranges[i], m.now()
+	r, now := charts.Ranges[i], m.now()
 	h := History{Start: r.Start(now), Interval: r.Step.Seconds(), Series: []Series{}, Failovers: []console.Failover{}}
 	for _, f := range slices.Backward(m.Status().Failovers) {
 		if !f.At.Before(h.Start) {
@@ -142,9 +142,9 @@ func (m *Model) readHistory(rangeName string, read func(history.Range, time.Time
 		}
 	}
 	if _, err := m.Serving(); err == nil {
-		h.RecordedQueues, h.TotalQueues = m.history.Coverage()
+		h.RecordedQueues, h.TotalQueues = m.charts.Coverage()
 	}
-	var all []history.Series
+	var all []charts.Series
 	all, h.Recorded = read(r, now)
 	for _, s := range all {
 		h.Series = append(h.Series, Series{s.Name, s.Label, s.Unit, pointsOf(s.Points)})

@@ -25,7 +25,7 @@ func (m *Model) MemberNames() []string {
 	names := []string{st.Node}
 	for _, member := range st.Members {
 		if !member.Vacant {
-			names = append(names, member.Seat)
+			names = append(names, member.MemberName)
 		}
 	}
 	slices.Sort(names)

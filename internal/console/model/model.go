@@ -23,8 +23,8 @@ import (
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/charts"
 	"github.com/quorate/quorate/internal/console/forward"
-	"github.com/quorate/quorate/internal/console/history"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -81,12 +81,12 @@ type nodeState struct {
 	now      func() time.Time
 	pauses   sync.Map // queue name to pauseRecord
 
-	history *history.History
+	charts *charts.History
 }
 
 // New returns the model of a node. now returns the wall-clock time.
 func New(n Node, now func() time.Time) *Model {
-	return &Model{Node: n, nodeState: &nodeState{now: now, history: history.New()}}
+	return &Model{Node: n, nodeState: &nodeState{now: now, charts: charts.New()}}
 }
 
 // Now returns the node's current time.

@@ -201,7 +201,7 @@ type twoMembers struct{ model.Node }
 
 func (n twoMembers) Status() console.Status {
 	st := n.Node.Status()
-	st.Members = []console.Member{{Seat: "node1", Up: true, Version: "test"}, {Seat: "node2", Up: true, Version: "test"}}
+	st.Members = []console.Member{{MemberName: "node1", Up: true, Version: "test"}, {MemberName: "node2", Up: true, Version: "test"}}
 	return st
 }
 

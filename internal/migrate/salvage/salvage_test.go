@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/cluster/recovery"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/migrate"
@@ -31,9 +31,9 @@ import (
 
 // An operator discards a store whose list looks complete.
 func TestIncompleteListIsReported(t *testing.T) {
-	member, stranger := seat.Identity{Cluster: [16]byte{1}, ID: 1}, seat.Identity{ID: 2}
+	member, stranger := membership.Identity{Cluster: [16]byte{1}, ID: 1}, membership.Identity{ID: 2}
 	for name, c := range map[string]struct {
-		who     seat.Identity
+		who     membership.Identity
 		log     string // the directory of the only entry
 		version byte   // of its batch
 		want    bool

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -30,8 +30,8 @@ func (r *Run) consume(ctx context.Context, i int) {
 		if c == nil {
 			return
 		}
-		v := &consumerConn{r: r, c: c, number: i, waiting: map[string][]*history.Delivery{},
-			conn: history.Conn{Name: fmt.Sprintf("%s c%d/%d", r.plan.Name, i, n), Addr: addr, Opened: time.Now()}}
+		v := &consumerConn{r: r, c: c, number: i, waiting: map[string][]*checker.Delivery{},
+			conn: checker.Conn{Name: fmt.Sprintf("%s c%d/%d", r.plan.Name, i, n), Addr: addr, Opened: time.Now()}}
 		online, cancel := r.onlineContext(ctx)
 		stop := context.AfterFunc(online, func() {
 			if r.plan.Leaver != nil && ctx.Err() == nil {
@@ -100,11 +100,11 @@ func (r *Run) waitOffline(ctx context.Context) {
 type consumerConn struct {
 	r         *Run
 	c         *wire.Conn
-	conn      history.Conn
+	conn      checker.Conn
 	number    int
 	queue     string
-	waiting   map[string][]*history.Delivery // deliveries whose acknowledgement is unconfirmed, by receipt id
-	batch     []*history.Delivery            // deliveries for the next cumulative ACK
+	waiting   map[string][]*checker.Delivery // deliveries whose acknowledgement is unconfirmed, by receipt id
+	batch     []*checker.Delivery            // deliveries for the next cumulative ACK
 	lastAckID string                         // ack header of the last delivery in batch
 	count     int
 }
@@ -230,27 +230,27 @@ func (v *consumerConn) write(b []byte) bool {
 }
 
 // recordAcks records deliveries that are about to be acknowledged with the given receipt id.
-func (v *consumerConn) recordAcks(receipt string, deliveries ...*history.Delivery) {
+func (v *consumerConn) recordAcks(receipt string, deliveries ...*checker.Delivery) {
 	for _, d := range deliveries {
 		v.r.History.Taking(d)
 	}
 	v.waiting[receipt] = deliveries
 }
 
-func (v *consumerConn) delivery(f *wire.Frame) history.Delivery {
+func (v *consumerConn) delivery(f *wire.Frame) checker.Delivery {
 	k, id := parseKey(f.Body), f.Headers["message-id"]
 	if n := v.r.plan.Copies; n > 0 {
 		k = v.r.copies.key(k, id, n)
 	}
-	return history.Delivery{Key: k, Queue: v.queue, Conn: v.conn, ID: id, Redelivered: f.Headers["redelivered"] == "true"}
+	return checker.Delivery{Key: k, Queue: v.queue, Conn: v.conn, ID: id, Redelivered: f.Headers["redelivered"] == "true"}
 }
 
-func parseKey(body []byte) history.Key {
+func parseKey(body []byte) checker.Key {
 	word, _, _ := strings.Cut(string(body[:min(len(body), 200)]), " ")
 	producer, seq, _ := strings.Cut(word, ":")
 	n, err := strconv.Atoi(seq)
 	if err != nil {
-		return history.Key{Producer: "unreadable " + word}
+		return checker.Key{Producer: "unreadable " + word}
 	}
-	return history.Key{Producer: producer, Seq: n}
+	return checker.Key{Producer: producer, Seq: n}
 }

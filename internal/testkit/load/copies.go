@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // period is the interval between the copies of a repeating scheduled message.
@@ -20,22 +20,22 @@ const maxTracked = 10_000
 // of these numbers.
 type copies struct {
 	mu  sync.Mutex
-	ids map[history.Key][]string
+	ids map[checker.Key][]string
 }
 
 // key returns the key of the copy with the given message id. most is the expected number of copies.
-func (c *copies) key(k history.Key, id string, most int) history.Key {
+func (c *copies) key(k checker.Key, id string, most int) checker.Key {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ids == nil {
-		c.ids = map[history.Key][]string{}
+		c.ids = map[checker.Key][]string{}
 	}
 	n := 0
 	for n < len(c.ids[k]) && c.ids[k][n] != id {
 		n++
 	}
 	if len(c.ids[k]) == 0 {
-		delete(c.ids, history.Key{Producer: k.Producer, Seq: k.Seq - maxTracked*most})
+		delete(c.ids, checker.Key{Producer: k.Producer, Seq: k.Seq - maxTracked*most})
 	}
 	if n == len(c.ids[k]) {
 		c.ids[k] = append(c.ids[k], id)

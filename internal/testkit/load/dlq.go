@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -37,7 +37,7 @@ func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 				return
 			}
 			stop := context.AfterFunc(ctx, func() { c.Close() })
-			u.consume(c, history.Conn{Name: "DLQ consumer", Addr: addr, Opened: time.Now()})
+			u.consume(c, checker.Conn{Name: "DLQ consumer", Addr: addr, Opened: time.Now()})
 			stop()
 			c.Close()
 			_ = timing.Sleep(ctx, 20*time.Millisecond)
@@ -51,11 +51,11 @@ func (u *dlqConsumer) stop() { u.cancel(); u.wg.Wait() }
 // A dlqDelivery is the delivery of a dead-lettered message, as recorded in one history.
 type dlqDelivery struct {
 	history *flowHistory
-	d       *history.Delivery
+	d       *checker.Delivery
 }
 
 // consume receives and acknowledges dead-lettered messages until the connection ends.
-func (u *dlqConsumer) consume(c *wire.Conn, conn history.Conn) {
+func (u *dlqConsumer) consume(c *wire.Conn, conn checker.Conn) {
 	if c.Write("SUBSCRIBE", nil, "id", "1", "destination", dlqDestination, "ack", "client-individual", "activemq.prefetchSize", "100") != nil {
 		return
 	}
@@ -86,14 +86,14 @@ func (u *dlqConsumer) consume(c *wire.Conn, conn history.Conn) {
 
 // record records that a dead-lettered message was received and is about to be acknowledged. It
 // ignores a message whose original destination belongs to no flow.
-func (u *dlqConsumer) record(f *wire.Frame, conn history.Conn) []dlqDelivery {
+func (u *dlqConsumer) record(f *wire.Frame, conn checker.Conn) []dlqDelivery {
 	source := f.Headers["original-destination"]
 	if durable := f.Headers["originalSubscription"]; durable != "" {
 		source = durable
 	}
 	var list []dlqDelivery
 	for _, b := range u.s.historiesOf(source) {
-		d := b.Received(history.Delivery{Key: parseKey(f.Body), Queue: dlqDestination, Conn: conn, ID: f.Headers["message-id"],
+		d := b.Received(checker.Delivery{Key: parseKey(f.Body), Queue: dlqDestination, Conn: conn, ID: f.Headers["message-id"],
 			Redelivered: f.Headers["redelivered"] == "true", Cause: cause(f.Headers["dlqDeliveryFailureCause"])})
 		b.Taking(d)
 		list = append(list, dlqDelivery{b, d})
@@ -105,11 +105,11 @@ func (u *dlqConsumer) record(f *wire.Frame, conn history.Conn) []dlqDelivery {
 func cause(text string) string {
 	switch {
 	case strings.Contains(text, "Message Expired"):
-		return history.Expired
+		return checker.Expired
 	case strings.HasPrefix(text, "Rejected"):
-		return history.Rejected
+		return checker.Rejected
 	case strings.HasPrefix(text, "Delivery["):
-		return history.Exhausted
+		return checker.Exhausted
 	}
 	return "unknown cause " + text
 }

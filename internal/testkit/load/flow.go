@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A flow is one running kind of traffic.
@@ -20,7 +20,7 @@ type flow struct {
 
 // A flowHistory is a history together with the sources whose dead-lettered messages it records.
 type flowHistory struct {
-	*history.History
+	*checker.History
 	ordered bool
 	sources []string // destinations or durable subscriptions
 }
@@ -32,13 +32,13 @@ const quietPeriod = time.Second
 func (f *flow) queue(name string) string { return "/queue/lab." + f.name + "." + name }
 
 // newHistory adds a history for the messages that are consumed from the sources.
-func (f *flow) newHistory(ordered bool, r history.Rules, sources ...string) *flowHistory {
+func (f *flow) newHistory(ordered bool, r checker.Rules, sources ...string) *flowHistory {
 	r.Kind = f.name
 	if r.Pulse == nil && strings.HasPrefix(sources[0], "/queue/") { // a topic without subscribers confirms messages without writing them to the log
 		r.Pulse = &f.s.pulse
 	}
 	r.Jumped = func() time.Duration { return time.Duration(f.s.jumped.Load()) }
-	b := &flowHistory{History: history.Under(r), ordered: ordered, sources: sources}
+	b := &flowHistory{History: checker.Under(r), ordered: ordered, sources: sources}
 	f.histories = append(f.histories, b)
 	return b
 }
@@ -57,7 +57,7 @@ func (f *flow) run(ordered bool, p Plan) *Run {
 	}
 	p.Rules.Lossy = p.Rules.Lossy || p.Volatile
 	if p.Volatile {
-		p.Rules.Pulse = new(history.Pulse) // confirmations of non-persistent messages do not show that the log works
+		p.Rules.Pulse = new(checker.Pulse) // confirmations of non-persistent messages do not show that the log works
 	}
 	p.Rules.Delayed = p.Delay != nil
 	return f.begin(f.newHistory(ordered, p.Rules, sources...), p)
@@ -71,7 +71,7 @@ func (f *flow) begin(b *flowHistory, p Plan) *Run {
 }
 
 // random returns a generator that depends only on the seed and the message key.
-func (f *flow) random(k history.Key) *rand.Rand {
+func (f *flow) random(k checker.Key) *rand.Rand {
 	h := f.s.traffic.Seed
 	for _, b := range []byte(k.Producer) {
 		h = h*1099511628211 + uint64(b)
@@ -80,8 +80,8 @@ func (f *flow) random(k history.Key) *rand.Rand {
 }
 
 // between returns a function that maps each message to a random duration in [from, to).
-func (f *flow) between(from, to time.Duration) func(history.Key) time.Duration {
-	return func(k history.Key) time.Duration { return from + time.Duration(f.random(k).Int64N(int64(to-from))) }
+func (f *flow) between(from, to time.Duration) func(checker.Key) time.Duration {
+	return func(k checker.Key) time.Duration { return from + time.Duration(f.random(k).Int64N(int64(to-from))) }
 }
 
 // stopProducers stops the producers of all runs.

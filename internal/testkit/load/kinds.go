@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A kind is one traffic pattern. Its weight determines its share of the total rate.
@@ -89,13 +89,13 @@ func transactions(f *flow) {
 // one output message. Some of the transactions are rolled back.
 func relay(f *flow) {
 	in, out := f.queue("in"), f.queue("out")
-	taken, made := f.newHistory(false, history.Rules{}, in), f.newHistory(false, history.Rules{}, in, out)
+	taken, made := f.newHistory(false, checker.Rules{}, in), f.newHistory(false, checker.Rules{}, in, out)
 	p := f.plan()
 	p.Queues, p.Consumers = []string{out}, 1
 	p.Producers = 0
 	f.begin(made, p)
 	p = f.plan()
-	p.Queues, p.Forward, p.Watch = []string{in}, out, []*history.History{made.History}
+	p.Queues, p.Forward, p.Watch = []string{in}, out, []*checker.History{made.History}
 	p.Manner = f.sometimes(20, Return)
 	f.begin(taken, p)
 }
@@ -175,7 +175,7 @@ func delayed(f *flow) {
 func groups(f *flow) {
 	p := f.plan()
 	p.Producers, p.Consumers, p.Hasty = 4, 3, 200
-	p.Headers = func(k history.Key) []string { return []string{"JMSXGroupID", k.Producer} }
+	p.Headers = func(k checker.Key) []string { return []string{"JMSXGroupID", k.Producer} }
 	f.run(true, p)
 }
 
@@ -183,7 +183,7 @@ func groups(f *flow) {
 func selectors(f *flow) {
 	p := f.plan()
 	p.Producers, p.Consumers = 2, 2
-	p.Headers = func(k history.Key) []string { return []string{"half", fmt.Sprint(k.Seq % 2)} }
+	p.Headers = func(k checker.Key) []string { return []string{"half", fmt.Sprint(k.Seq % 2)} }
 	p.Subscribe = func(i int) []string { return []string{"selector", fmt.Sprintf("half = %d", i)} }
 	f.run(false, p)
 }
@@ -227,7 +227,7 @@ func durable(f *flow) {
 		if away > 0 {
 			c.Home, c.Away = 5*time.Second, away
 		}
-		b := f.newHistory(true, history.Rules{}, name)
+		b := f.newHistory(true, checker.Rules{}, name)
 		p.After = append(p.After, f.begin(b, c))
 		if i > 0 {
 			p.Watch = append(p.Watch, b.History)
@@ -250,7 +250,7 @@ func scheduledCopies(f *flow) {
 // again.
 func unsubscribed(f *flow) {
 	name := "lab-" + f.name
-	b := f.newHistory(true, history.Rules{Lossy: true}, name)
+	b := f.newHistory(true, checker.Rules{Lossy: true}, name)
 	p := f.plan()
 	p.Queues = []string{"/topic/lab." + f.name}
 	p.Connect = []string{"client-id", name}
@@ -280,8 +280,8 @@ func mqttFlow(qos byte) func(*flow) {
 
 // sometimes returns a function that selects m for one in n messages on average, and Accept for the
 // others.
-func (f *flow) sometimes(n int, m Manner) func(history.Key) Manner {
-	return func(k history.Key) Manner {
+func (f *flow) sometimes(n int, m Manner) func(checker.Key) Manner {
+	return func(k checker.Key) Manner {
 		if f.random(k).IntN(n) == 0 {
 			return m
 		}

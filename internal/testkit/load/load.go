@@ -11,13 +11,13 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A Run is a running Plan.
 type Run struct {
 	plan         Plan
-	History      *history.History
+	History      *checker.History
 	pacer        *pacer
 	ctx          context.Context
 	producerList []*producer // one entry per producer of the plan
@@ -41,19 +41,19 @@ func Start(ctx context.Context, p Plan) *Run {
 	if !p.NoHeartBeats && p.QoS == 0 && p.Subscribe == nil && p.Consumers <= len(p.Queues) {
 		p.Subscribe = Exclusive
 	}
-	r := start(ctx, history.Under(p.Rules), p)
+	r := start(ctx, checker.Under(p.Rules), p)
 	r.StartProducers()
 	return r
 }
 
 // Consume starts only the consumers of a plan. They record their deliveries in h, the history of an
 // earlier run.
-func Consume(ctx context.Context, h *history.History, p Plan) *Run {
+func Consume(ctx context.Context, h *checker.History, p Plan) *Run {
 	p.Producers = 0
 	return start(ctx, h, p)
 }
 
-func start(ctx context.Context, h *history.History, p Plan) *Run {
+func start(ctx context.Context, h *checker.History, p Plan) *Run {
 	r := &Run{plan: p, History: h, ctx: ctx, pacer: newPacer(p.Rate), stopProducers: func() {},
 		rest: make(chan struct{}), subscribed: make(chan struct{})}
 	for i := range p.Producers {
@@ -123,7 +123,7 @@ func (r *Run) resting() <-chan struct{} {
 // first.
 func (r *Run) Drain(ctx context.Context) error { return drain(ctx, r.History) }
 
-func drain(ctx context.Context, h *history.History) error {
+func drain(ctx context.Context, h *checker.History) error {
 	for {
 		changed := h.Changed()
 		if h.Drained() {

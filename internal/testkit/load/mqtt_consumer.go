@@ -7,29 +7,29 @@ import (
 	"time"
 
 	codec "github.com/quorate/quorate/internal/codec/mqtt"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // An mqttSession is the state of an MQTT subscriber that persists across its connections.
 type mqttSession struct {
 	r          *Run
-	conn       history.Conn
+	conn       checker.Conn
 	subscribed bool
-	held       map[uint16]*history.Delivery // QoS 2 messages that await PUBREL, by packet identifier
+	held       map[uint16]*checker.Delivery // QoS 2 messages that await PUBREL, by packet identifier
 }
 
 // consumeMQTT runs consumer i as an MQTT client with a persistent session, reconnecting as
 // necessary.
 func (r *Run) consumeMQTT(ctx context.Context, i int) {
 	plan := &r.plan
-	s := &mqttSession{r: r, held: map[uint16]*history.Delivery{}}
+	s := &mqttSession{r: r, held: map[uint16]*checker.Delivery{}}
 	name := fmt.Sprint(plan.Name, "c", i)
 	for n := 0; ctx.Err() == nil; n++ {
 		d := dialMQTT(ctx, plan.MQTT, plan.firstNode(i+n), name, false)
 		if d == nil {
 			return
 		}
-		s.conn = history.Conn{Name: fmt.Sprintf("%s/%d", name, n), Addr: d.addr, Opened: time.Now()}
+		s.conn = checker.Conn{Name: fmt.Sprintf("%s/%d", name, n), Addr: d.addr, Opened: time.Now()}
 		online, cancel := r.onlineContext(ctx)
 		s.listen(online, d)
 		d.disconnect()
@@ -99,8 +99,8 @@ func (s *mqttSession) handlePacket(d *mqttConn, p codec.Packet) {
 }
 
 // receive records a message as delivered to the application and about to be acknowledged.
-func (s *mqttSession) receive(p *codec.Publish, dup bool) *history.Delivery {
-	d := s.r.History.Received(history.Delivery{Key: parseKey(p.Payload), Queue: p.Topic, Conn: s.conn, Redelivered: dup})
+func (s *mqttSession) receive(p *codec.Publish, dup bool) *checker.Delivery {
+	d := s.r.History.Received(checker.Delivery{Key: parseKey(p.Payload), Queue: p.Topic, Conn: s.conn, Redelivered: dup})
 	s.r.History.Taking(d)
 	return d
 }

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	codec "github.com/quorate/quorate/internal/codec/mqtt"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A publication is an MQTT message whose acknowledgement flow is not complete.
 type publication struct {
 	id       uint16
-	key      history.Key
+	key      checker.Key
 	released bool // PUBREC has arrived, so the next packet to send is PUBREL
 }
 
@@ -36,7 +36,7 @@ func (l *producer) publish(ctx context.Context) {
 		d.disconnect()
 		if plan.QoS < 2 {
 			for _, e := range l.inFlight {
-				l.r.histories(func(h *history.History) { h.Unknown(d.addr, e.key) })
+				l.r.histories(func(h *checker.History) { h.Unknown(d.addr, e.key) })
 			}
 			l.inFlight = nil
 		}
@@ -67,7 +67,7 @@ func (l *producer) publishOn(ctx context.Context, d *mqttConn) {
 		case <-due:
 			e := publication{id: l.nextPacketID(), key: l.key()}
 			l.inFlight = append(l.inFlight, e)
-			l.r.histories(func(h *history.History) { h.Sent(e.key) })
+			l.r.histories(func(h *checker.History) { h.Sent(e.key) })
 			l.sendPublication(d, e, false)
 			next.Reset(l.r.pacer.wait(1))
 		case <-alive.C:
@@ -111,7 +111,7 @@ func (l *producer) handleAck(d *mqttConn, p codec.Packet) {
 	}
 	e := &l.inFlight[i]
 	if a.Kind != codec.TypePubcomp {
-		l.r.histories(func(h *history.History) { h.ConfirmedBy(e.key, d.addr) })
+		l.r.histories(func(h *checker.History) { h.ConfirmedBy(e.key, d.addr) })
 	}
 	if a.Kind == codec.TypePubrec {
 		e.released = true

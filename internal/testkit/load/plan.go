@@ -3,7 +3,7 @@ package load
 import (
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A Plan describes the producers and consumers of one kind of traffic.
@@ -27,8 +27,8 @@ type Plan struct {
 
 	Rate  float64            // total messages per second; 0 means limited only by Window
 	Burst bool               // send the messages of Rate in ten bursts per second, which fill the window and share flushes
-	Rules history.Rules      // rules for the history that Start creates
-	Watch []*history.History // additional histories that record the sends, such as those of other subscribers
+	Rules checker.Rules      // rules for the history that Start creates
+	Watch []*checker.History // additional histories that record the sends, such as those of other subscribers
 
 	After []*Run // producers wait until these runs have subscribed
 
@@ -36,18 +36,18 @@ type Plan struct {
 	Spread bool // distribute the messages of a transaction over all Queues
 	Undo   int  // roll back or abandon every Undo-th transaction; 0 commits all
 
-	Life   func(k history.Key) time.Duration // time to live; may be nil
-	Delay  func(k history.Key) time.Duration // AMQ_SCHEDULED_DELAY; may be nil
+	Life   func(k checker.Key) time.Duration // time to live; may be nil
+	Delay  func(k checker.Key) time.Duration // AMQ_SCHEDULED_DELAY; may be nil
 	Copies int                               // AMQ_SCHEDULED_REPEAT: total deliveries of each message; 0 means once
 	Client string                            // if set, producers use Quorate's Go client with this URL
 	Repeat bool                              // resend unconfirmed messages with duplicate detection; also send every tenth message twice
 
 	Connect   []string                     // additional headers for a consumer's CONNECT
 	From      []string                     // destinations to consume from; defaults to Queues
-	Headers   func(k history.Key) []string // additional headers for SEND; may be nil
+	Headers   func(k checker.Key) []string // additional headers for SEND; may be nil
 	Subscribe func(consumer int) []string  // additional headers for SUBSCRIBE; may be nil
 	Ack       string                       // ack mode: "client-individual" (the default), "client" or "auto"
-	Manner    func(k history.Key) Manner   // how to handle the first delivery of a message; nil means Accept
+	Manner    func(k checker.Key) Manner   // how to handle the first delivery of a message; nil means Accept
 	Forward   string                       // if set, consumers forward each message to this destination in the transaction that acknowledges it
 	Hasty     int                          // a consumer drops its connection after this many messages; 0 means never
 	Home      time.Duration                // how long a consumer stays connected; 0 means indefinitely

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -30,7 +30,7 @@ type producer struct {
 
 // A request is the unit that one receipt confirms: a message, or the messages of a transaction.
 type request struct {
-	keys []history.Key
+	keys []checker.Key
 	sent time.Time
 }
 
@@ -136,20 +136,20 @@ func (p *producerConn) next() error {
 	case p.r.plan.Tx > 0:
 		return p.transaction()
 	}
-	a := &request{keys: []history.Key{p.key()}}
+	a := &request{keys: []checker.Key{p.key()}}
 	for range p.r.plan.Copies - 1 {
 		a.keys = append(a.keys, p.key())
 	}
 	return p.message(a)
 }
 
-func (l *producer) key() history.Key {
+func (l *producer) key() checker.Key {
 	l.seq++
-	return history.Key{Producer: l.name, Seq: l.seq}
+	return checker.Key{Producer: l.name, Seq: l.seq}
 }
 
 // histories calls fn for each history that records the run's sends.
-func (r *Run) histories(fn func(*history.History)) {
+func (r *Run) histories(fn func(*checker.History)) {
 	fn(r.History)
 	for _, h := range r.plan.Watch {
 		fn(h)
@@ -196,7 +196,7 @@ func (p *producerConn) transaction() error {
 		reason = "not committed before its connection ended"
 	}
 	for _, k := range a.keys {
-		p.r.histories(func(h *history.History) { h.Never(k, reason) })
+		p.r.histories(func(h *checker.History) { h.Never(k, reason) })
 	}
 	if cancel {
 		_ = p.write(b)
@@ -244,18 +244,18 @@ func (p *producerConn) frame(b []byte, a *request, i int, headers ...string) []b
 		due = now.Add(d)
 		headers = append(headers, "AMQ_SCHEDULED_DELAY", strconv.FormatInt(d.Milliseconds(), 10))
 	}
-	p.r.histories(func(h *history.History) { h.SentDue(k, due) })
+	p.r.histories(func(h *checker.History) { h.SentDue(k, due) })
 	if plan.Copies > 0 {
 		headers = append(headers, repeatHeaders(plan.Copies)...)
 		for n := 1; n < plan.Copies; n++ {
-			p.r.histories(func(h *history.History) { h.SentDue(a.keys[n], due.Add(time.Duration(n)*period)) })
+			p.r.histories(func(h *checker.History) { h.SentDue(a.keys[n], due.Add(time.Duration(n)*period)) })
 		}
 	}
 	return wire.Append(b, "SEND", bodyFor(k, p.r.plan.Size), headers...)
 }
 
 // bodyFor returns a message body that starts with the key and is padded to size bytes.
-func bodyFor(k history.Key, size int) []byte {
+func bodyFor(k checker.Key, size int) []byte {
 	b := []byte(k.String() + " ")
 	for len(b) < size {
 		b = append(b, '.')
@@ -270,13 +270,13 @@ func (p *producerConn) receipts() {
 		if err != nil {
 			return
 		}
-		answer := func(h *history.History, k history.Key) { h.ConfirmedBy(k, p.addr) }
+		answer := func(h *checker.History, k checker.Key) { h.ConfirmedBy(k, p.addr) }
 		if f.Command != "RECEIPT" { // an ERROR frame, which ends the connection
 			if p.r.plan.Repeat { // an earlier send of the same message may have been accepted
 				p.declined(f.Headers["receipt-id"])
 				return
 			}
-			answer = func(h *history.History, k history.Key) {
+			answer = func(h *checker.History, k checker.Key) {
 				h.Never(k, "rejected by "+p.addr+": "+f.Headers["message"])
 			}
 		}
@@ -290,7 +290,7 @@ func (p *producerConn) receipts() {
 		p.mu.Unlock()
 		if a != nil {
 			for _, k := range a.keys {
-				p.r.histories(func(h *history.History) { answer(h, k) })
+				p.r.histories(func(h *checker.History) { answer(h, k) })
 			}
 			if l := p.r.plan.Leaver; l != nil {
 				l.recordMissed(a.sent, a.keys)
@@ -309,7 +309,7 @@ func (p *producerConn) declined(receipt string) {
 	a := p.pending[receipt]
 	p.mu.Unlock()
 	if a != nil {
-		p.r.histories(func(h *history.History) { h.Declined(a.keys[0]) })
+		p.r.histories(func(h *checker.History) { h.Declined(a.keys[0]) })
 	}
 }
 
@@ -317,7 +317,7 @@ func (p *producerConn) declined(receipt string) {
 // them to be sent again in order.
 func (p *producerConn) abandon() {
 	for _, a := range p.pending {
-		p.r.histories(func(h *history.History) { h.Unknown(p.addr, a.keys...) })
+		p.r.histories(func(h *checker.History) { h.Unknown(p.addr, a.keys...) })
 		if p.r.plan.Repeat {
 			p.resend = append(p.resend, a)
 		}

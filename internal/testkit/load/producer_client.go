@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/base/timing"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // sendWithClient sends with Quorate's Go client until ctx ends. The client resends after a
@@ -25,13 +25,13 @@ func (l *producer) sendWithClient(ctx context.Context) {
 	for ctx.Err() == nil {
 		_ = timing.Sleep(ctx, l.r.pacer.wait(1))
 		k := l.key()
-		l.r.histories(func(h *history.History) { h.SentDue(k, time.Time{}) })
+		l.r.histories(func(h *checker.History) { h.SentDue(k, time.Time{}) })
 		open.Add(1)
 		m := &client.Message{Destination: plan.Queues[l.number%len(plan.Queues)], Persistent: true, Body: bodyFor(k, plan.Size),
 			Headers: []frame.Header{{Name: "number", Value: strconv.Itoa(k.Seq)}}}
 		done := func(err error) {
 			defer open.Done()
-			l.r.histories(func(h *history.History) {
+			l.r.histories(func(h *checker.History) {
 				if err == nil {
 					h.ConfirmedBy(k, "the client's broker")
 				} else {

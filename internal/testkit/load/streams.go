@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // Traffic configures StartAll.
@@ -39,7 +39,7 @@ type Streams struct {
 	ctx     context.Context
 	flows   []*flow
 	dlq     *dlqConsumer
-	pulse   history.Pulse
+	pulse   checker.Pulse
 	jumped  atomic.Int64
 	judging sync.Mutex
 }

@@ -4,14 +4,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
 // An unsubscriber is a durable subscriber that deletes its subscription when it disconnects.
 // Messages sent while it has no subscription must never be delivered to it.
 type unsubscriber struct {
-	history      *history.History
+	history      *checker.History
 	subscription string
 
 	mu    sync.Mutex
@@ -35,7 +35,7 @@ func (l *unsubscriber) unsubscribed() {
 // recordMissed is called when the broker confirms the messages in keys, which were sent at the time
 // sent. If the subscription did not exist at any point between the send and the confirmation,
 // recordMissed records that the messages must not be delivered.
-func (l *unsubscriber) recordMissed(sent time.Time, keys []history.Key) {
+func (l *unsubscriber) recordMissed(sent time.Time, keys []checker.Key) {
 	l.mu.Lock()
 	away := !l.since.IsZero() && l.since.Before(sent)
 	l.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -42,7 +42,7 @@ func Start(t testing.TB, fs *vfs.MemFS) *Host {
 	if h.Store, err = store.Open(Dir+"/store", store.Options{FS: fs, GenerationLog: 64 << 10, Table: 1 << 10}); err != nil {
 		t.Fatal(err)
 	}
-	h.Replica, err = replica.Open(replica.Config{Dir: Dir, FS: fs, Seat: "a", Replicas: 1, Token: "t", Bind: "127.0.0.1:0", Network: link.TCP{}, Machine: h.Store})
+	h.Replica, err = replica.Open(replica.Config{Dir: Dir, FS: fs, MemberName: "a", Replicas: 1, Token: "t", Bind: "127.0.0.1:0", Network: link.TCP{}, Machine: h.Store})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func (h *Host) lead() {
 	h.t.Helper()
 	if h.Replica.Table() == nil {
 		id := uint64(h.Replica.Status().ID)
-		table := seat.Table{Cluster: seat.NewCluster(), Replicas: 1, Version: 1, Seats: []seat.Member{{Name: "a", ID: id, Address: h.Replica.Address()}}}
+		table := membership.Table{Cluster: membership.NewCluster(), Replicas: 1, Version: 1, Members: []membership.Member{{Name: "a", ID: id, Address: h.Replica.Address()}}}
 		if err := h.Replica.Found(table.Append(nil)); err != nil {
 			h.t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func (h *Host) lead() {
 	defer again.Stop()
 	for deadline := time.After(time.Minute); ; {
 		changed := h.Replica.Changed()
-		if h.Replica.Status().Role == replica.Leader && h.Replica.Table().Seats[0].Address == h.Replica.Address() {
+		if h.Replica.Status().Role == replica.Leader && h.Replica.Table().Members[0].Address == h.Replica.Address() {
 			return
 		}
 		select {

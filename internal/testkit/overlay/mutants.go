@@ -64,7 +64,7 @@ var Mutants = []Mutant{
 	{"uncut", "conflicting entries of an old master stay in the log",
 		before("internal/storage/wal/append.go", "next, err := l.check(st, entries)", "for len(entries) > 0 && entries[0].Index <= l.mu.last { entries = entries[1:] }")},
 	{"ghost", "a node that has lost its log and its watermark keeps its old identity",
-		[]Patch{{"internal/cluster/replica/open.go", "ident := seat.NewIdentity(n.cfg.Seat)", "ident := seat.NewIdentity(n.cfg.Seat); if PLANTED { ident = n.self.get(); ident.Cluster = [16]byte{} }"}}},
+		[]Patch{{"internal/cluster/replica/open.go", "ident := membership.NewIdentity(n.cfg.MemberName)", "ident := membership.NewIdentity(n.cfg.MemberName); if PLANTED { ident = n.self.get(); ident.Cluster = [16]byte{} }"}}},
 	{"half", "a snapshot is installed in the state but not in the log",
 		[]Patch{{"internal/cluster/replica/snapshot_install.go", "if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()",
 			"if PLANTED {} else if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()"}}},

@@ -99,7 +99,7 @@ func (s *Station) Serving() (*master.Broker, error) {
 func (s *Station) Status() console.Status {
 	st := console.Status{Broker: "localhost", Version: "test", Node: "node1:61619", Role: console.Master, Ready: true, Master: "node1:61619", Replicas: 3, Quorum: 2,
 		Started: time.Now().Add(-time.Hour), Term: 3, Position: 17, Committed: 17, Applied: 17, Store: console.Store{Directory: "/data/store", History: &console.MessageHistory{Since: time.Now().Add(-time.Hour), LimitBytes: 1 << 30}},
-		Members:    []console.Member{{Seat: "node1:61619", Role: console.Master, Up: true, Position: 17}, {Seat: "node2:61619", Address: "node2:61619", Role: console.Slave, Up: true, Position: 16, Lag: 1, Edge: console.EdgeAccepting, Connections: 4}, {Seat: "node3:61619", SilentFor: 1500}},
+		Members:    []console.Member{{MemberName: "node1:61619", Role: console.Master, Up: true, Position: 17}, {MemberName: "node2:61619", Address: "node2:61619", Role: console.Slave, Up: true, Position: 16, Lag: 1, Edge: console.EdgeAccepting, Connections: 4}, {MemberName: "node3:61619", SilentFor: 1500}},
 		Connectors: []console.Connector{{Name: "openwire", Address: "node1:61616", Open: true, Connections: 1}},
 		Bridges:    []console.Bridge{{Connector: "east", URL: "tcp://east:61616", Broker: "east", Connected: true, Forwarded: 7}, {Connector: "east", URL: "tcp://far:61616"}}}
 	st.Connectors = append(st.Connectors, s.MoreConnectors...)

@@ -19,7 +19,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/election"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // retryInterval is the delay after a bootstrap that did not reach every node. It is also the
@@ -111,31 +111,31 @@ func (d *Driver) bootstrap(ctx context.Context) {
 
 // decide returns the initial membership table if this node should bootstrap the cluster now, and
 // nil otherwise.
-func (d *Driver) decide(st *replica.Status) *seat.Table {
-	f := seat.Founding{
-		Replicas: d.cfg.Replicas, All: true, Names: d.cfg.Peers, Init: d.init.Load(), Vacant: seat.NewID,
-		Secret: seat.NewSecret(), Now: time.Now(),
-		Self: seat.Participant{Seat: st.Seat, ID: uint64(st.ID), Address: d.cfg.Replica.Address(), Key: st.Key, Empty: st.Empty, Founded: st.Founded},
+func (d *Driver) decide(st *replica.Status) *membership.Table {
+	f := membership.Founding{
+		Replicas: d.cfg.Replicas, All: true, Names: d.cfg.Peers, Init: d.init.Load(), Vacant: membership.NewID,
+		Secret: membership.NewSecret(), Now: time.Now(),
+		Self: membership.Participant{MemberName: st.MemberName, ID: uint64(st.ID), Address: d.cfg.Replica.Address(), Key: st.Key, Empty: st.Empty, Founded: st.Founded},
 	}
 	_, _ = rand.Read(f.Cluster[:])
 	for i := range st.Peers {
 		if p := &st.Peers[i]; p.Up && p.Reported {
-			f.Others = append(f.Others, seat.Participant{
-				Seat: p.Seat, ID: uint64(p.ID), Address: p.Address, Key: p.Key, Empty: p.Empty, Founded: p.Founded,
+			f.Others = append(f.Others, membership.Participant{
+				MemberName: p.MemberName, ID: uint64(p.ID), Address: p.Address, Key: p.Key, Empty: p.Empty, Founded: p.Founded,
 			})
 		}
 	}
-	t, why := seat.Found(f)
+	t, why := membership.Found(f)
 	d.logProgress(t, why, &f)
 	return t
 }
 
 // logProgress logs the state of the bootstrap whenever it changes.
-func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
+func (d *Driver) logProgress(t *membership.Table, why string, f *membership.Founding) {
 	var missing []string
 	for _, name := range d.cfg.Peers {
-		hasName := func(p seat.Participant) bool { return p.Seat == name }
-		if name != f.Self.Seat && !slices.ContainsFunc(f.Others, hasName) {
+		hasName := func(p membership.Participant) bool { return p.MemberName == name }
+		if name != f.Self.MemberName && !slices.ContainsFunc(f.Others, hasName) {
 			missing = append(missing, name)
 		}
 	}
@@ -145,7 +145,7 @@ func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
 		text = fmt.Sprintf("%d of %d nodes are connected: bootstrapping the cluster without %s", len(d.cfg.Peers)-len(missing), len(d.cfg.Peers), strings.Join(missing, ", "))
 	case t != nil:
 		text = fmt.Sprintf("All %d nodes are connected: bootstrapping the cluster", len(d.cfg.Peers))
-	case len(missing) > 0 && f.Self.Empty && !slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
+	case len(missing) > 0 && f.Self.Empty && !slices.ContainsFunc(f.Others, func(p membership.Participant) bool { return p.Founded }):
 		text = fmt.Sprintf("Waiting for %d of %d nodes to bootstrap the cluster: %s", len(missing), len(d.cfg.Peers), strings.Join(missing, ", "))
 	}
 	if text != d.lastLogged {

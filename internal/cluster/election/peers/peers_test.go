@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/internal/testkit/memnet"
@@ -123,7 +123,7 @@ func (m *member) start() {
 	m.t.Helper()
 	log := slog.New(slog.NewTextHandler(m.log, nil))
 	node, err := replica.Open(replica.Config{
-		Dir: "node", FS: m.disk, Seat: m.addr, Replicas: len(m.list), Bind: m.addr, Advertise: m.addr,
+		Dir: "node", FS: m.disk, MemberName: m.addr, Replicas: len(m.list), Bind: m.addr, Advertise: m.addr,
 		Network: m.network, Machine: &counter{initialIndex: m.initialIndex}, Logger: log,
 	})
 	if err != nil {
@@ -305,7 +305,7 @@ func TestAllNodesUnfit(t *testing.T) {
 func TestBootstrapLogNamesMissingNodes(t *testing.T) {
 	var log logBuffer
 	d := New(Config{Peers: []string{"a", "b", "c"}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	d.logProgress(&seat.Table{}, "", &seat.Founding{Self: seat.Participant{Seat: "a"}, Others: []seat.Participant{{Seat: "b"}}})
+	d.logProgress(&membership.Table{}, "", &membership.Founding{Self: membership.Participant{MemberName: "a"}, Others: []membership.Participant{{MemberName: "b"}}})
 	if want := "2 of 3 nodes are connected: bootstrapping the cluster without c"; !strings.Contains(log.String(), want) {
 		t.Errorf("the log is %q, want %q", log.String(), want)
 	}

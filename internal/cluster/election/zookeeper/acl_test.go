@@ -8,7 +8,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // createOpenPath creates the path as ActiveMQ does, with full access for all clients.
@@ -96,7 +96,7 @@ func stoppedClusterSharesPath(t *testing.T, e testEnsemble) {
 func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
-	table := &seat.Table{Cluster: [16]byte{1}, Replicas: 3, Version: 1, Seats: []seat.Member{
+	table := &membership.Table{Cluster: [16]byte{1}, Replicas: 3, Version: 1, Members: []membership.Member{
 		{Name: "x", ID: 101}, {Name: "y", ID: 102}, {Name: "z", ID: 103},
 	}}
 	data, err := encodeRecord(table)
@@ -139,7 +139,7 @@ func duplicateNodeID(t *testing.T, e testEnsemble) {
 
 func TestAddressBook(t *testing.T) {
 	b := newAddressBook([]string{"old:1"}, 4)
-	table := &seat.Table{Seats: []seat.Member{
+	table := &membership.Table{Members: []membership.Member{
 		{Name: "a", ID: 1, Address: "self:1"}, {Name: "b", ID: 2, Address: "b:1"}, {Name: "c", ID: 3, Vacant: true, Address: "none:1"},
 	}}
 	b.addSeats(table, 1)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // An addressBook holds the replication addresses of the other nodes. An address is kept when its
@@ -32,11 +32,11 @@ func newAddressBook(addresses []string, limit int) addressBook {
 }
 
 // addSeats adds the addresses from the membership table for nodes that are not in the book yet.
-func (b *addressBook) addSeats(t *seat.Table, self replica.ID) {
+func (b *addressBook) addSeats(t *membership.Table, self replica.ID) {
 	if t == nil {
 		return
 	}
-	for _, s := range t.Seats {
+	for _, s := range t.Members {
 		known := func(e addressEntry) bool { return e.address == s.Address || e.node == replica.ID(s.ID) }
 		if !s.Vacant && s.Address != "" && replica.ID(s.ID) != self && !slices.ContainsFunc(b.entries, known) {
 			b.entries = append(b.entries, addressEntry{node: replica.ID(s.ID), address: s.Address})

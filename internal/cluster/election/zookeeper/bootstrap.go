@@ -16,29 +16,29 @@ import (
 	"github.com/quorate/quorate/internal/cluster/election"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
 // A record is the data of the cluster record, the znode that bootstraps a cluster. Anybody may read it.
 type record struct {
-	Table   []byte `json:"table"`             // encoded seat.Table without its secret, in base64
-	Descent []byte `json:"descent,omitempty"` // see seat.Table.Descent
+	Table   []byte `json:"table"`             // encoded membership.Table without its secret, in base64
+	Descent []byte `json:"descent,omitempty"` // see membership.Table.Descent
 }
 
 // recordName returns the name of the znode that holds the cluster record for a broker name.
 func recordName(broker string) string { return "quorate-" + url.PathEscape(broker) }
 
-func encodeRecord(t *seat.Table) ([]byte, error) {
+func encodeRecord(t *membership.Table) ([]byte, error) {
 	return json.Marshal(record{Table: t.Public().Append(nil), Descent: t.Descent(t.Cluster)})
 }
 
-func decodeRecord(data []byte) (*seat.Table, *record, error) {
+func decodeRecord(data []byte) (*membership.Table, *record, error) {
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, nil, fmt.Errorf("cluster record: %w", err)
 	}
-	t, err := seat.Decode(r.Table)
+	t, err := membership.Decode(r.Table)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster record: %w", err)
 	}
@@ -71,7 +71,7 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	}
 	d.saveRecord(t)
 	if st.Founded {
-		if st.Table != nil && (seat.Succeeds(st.Table.Cluster, table.Cluster) || d.recordIsAbandoned(table, st)) {
+		if st.Table != nil && (membership.Succeeds(st.Table.Cluster, table.Cluster) || d.recordIsAbandoned(table, st)) {
 			return d.replaceRecord(t, st)
 		}
 		d.checkRecordCluster(t, table, st)
@@ -94,7 +94,7 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 
 // checkRecordCluster checks whether the record belongs to this node's cluster. If not, it logs an
 // error and puts the replica on hold.
-func (d *Driver) checkRecordCluster(t *tree, table *seat.Table, st *replica.Status) {
+func (d *Driver) checkRecordCluster(t *tree, table *membership.Table, st *replica.Status) {
 	foreign := st.Table != nil && table.Cluster != st.Table.Cluster
 	if foreign && !d.bootstrapState.foreign {
 		d.log.Error("The cluster record in ZooKeeper belongs to another cluster: give each cluster its own zkPath or brokerName. "+
@@ -164,7 +164,7 @@ func (d *Driver) createRecord(t *tree, st *replica.Status) error {
 		return nil
 	}
 	f := d.bootstrapInput(st, &r)
-	table, why := seat.Found(f)
+	table, why := membership.Found(f)
 	if table == nil {
 		if name := survivor(st, &r); name != "" {
 			why += ". If " + name + " is unrelated to this node, give the new cluster its own securityToken or replication ports"
@@ -204,15 +204,15 @@ func (d *Driver) restoreRecord(t *tree, data []byte, text string) error {
 }
 
 // bootstrapInput returns this node's view of the nodes that could take part in a bootstrap.
-func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
-	f := seat.Founding{Replicas: d.cfg.Replicas, Vacant: seat.NewID, Now: time.Now()}
+func (d *Driver) bootstrapInput(st *replica.Status, r *roster) membership.Founding {
+	f := membership.Founding{Replicas: d.cfg.Replicas, Vacant: membership.NewID, Now: time.Now()}
 	_, _ = rand.Read(f.Cluster[:])
 	for i := range r.members {
 		m := &r.members[i]
 		order, _ := strconv.ParseUint(m.sequence, 10, 64)
 		key, _ := nodekey.Parse(m.Key) // a node of the previous release has none
-		p := seat.Participant{
-			Seat: m.Seat, ID: uint64(m.node()), Address: m.Link, Key: key,
+		p := membership.Participant{
+			MemberName: m.MemberName, ID: uint64(m.node()), Address: m.Link, Key: key,
 			Empty: m.State == stateEmpty, Founded: m.bootstrapped(), Order: order,
 		}
 		if m.node() == st.ID {
@@ -222,16 +222,16 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 		}
 		f.Others = append(f.Others, p)
 		if m.survivor != "" {
-			f.Others = append(f.Others, seat.Participant{Seat: m.survivor, Founded: true})
+			f.Others = append(f.Others, membership.Participant{MemberName: m.survivor, Founded: true})
 		}
 	}
 	if name := survivor(st, r); name != "" {
-		f.Others = append(f.Others, seat.Participant{Seat: name, Founded: true})
+		f.Others = append(f.Others, membership.Participant{MemberName: name, Founded: true})
 	}
 	switch {
 	case len(r.members) < election.Quorum(d.cfg.Replicas):
 		d.bootstrapState.quorumSince = 0
-	case d.bootstrapState.quorumSince == 0 || slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
+	case d.bootstrapState.quorumSince == 0 || slices.ContainsFunc(f.Others, func(p membership.Participant) bool { return p.Founded }):
 		d.bootstrapState.quorumSince = link.Now() // restart the wait, so that a restarting node with a store has time to return
 	}
 	if d.bootstrapState.quorumSince != 0 {
@@ -245,7 +245,7 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 func survivor(st *replica.Status, r *roster) string {
 	for i := range st.Peers {
 		if p := &st.Peers[i]; st.Empty && p.Founded && (p.Up || p.Heard == 0) && r.find(p.ID) == nil {
-			return p.Seat
+			return p.MemberName
 		}
 	}
 	return ""
@@ -255,7 +255,7 @@ func survivor(st *replica.Status, r *roster) string {
 type progress struct{ text string }
 
 // log logs text unless it repeats the previous message. It ignores the countdown in a message from
-// seat.Found.
+// membership.Found.
 func (p *progress) log(d *Driver, text string) {
 	prefix, _, _ := strings.Cut(text, ", waiting up to")
 	if p.text != prefix {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // nodesThatRanAlone starts two nodes that each have the store of a single-node cluster. The node
@@ -14,7 +14,7 @@ func nodesThatRanAlone(t *testing.T, e testEnsemble) {
 		return start(t, e, id, func(c *Config) {
 			c.Replica.(*fakeReplica).set(func(st *replica.Status) {
 				st.Founded, st.Empty, st.Role, st.Leader, st.Alone = true, false, replica.Leader, id, true
-				st.Table = &seat.Table{Cluster: [16]byte{byte(id)}, Replicas: 1, Version: 1, Seats: []seat.Member{{Name: "x", ID: uint64(id)}}}
+				st.Table = &membership.Table{Cluster: [16]byte{byte(id)}, Replicas: 1, Version: 1, Members: []membership.Member{{Name: "x", ID: uint64(id)}}}
 			})
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // An operator can recover a lost cluster by creating a successor cluster from one surviving store.
@@ -25,7 +25,7 @@ func (d *Driver) holdForFormerMembers(st *replica.Status) {
 	var present []string
 	for i := range d.mu.roster.members {
 		if m := &d.mu.roster.members[i]; m.node() != st.ID && m.bootstrapped() {
-			present = append(present, m.Seat)
+			present = append(present, m.MemberName)
 		}
 	}
 	d.mu.Unlock()
@@ -42,9 +42,9 @@ func (d *Driver) holdForFormerMembers(st *replica.Status) {
 //   - This node leads a cluster that an operator created from an existing store.
 //   - The recorded cluster was bootstrapped by empty nodes.
 //   - No node of the recorded cluster is still registered.
-func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool {
+func (d *Driver) recordIsAbandoned(record *membership.Table, st *replica.Status) bool {
 	own := st.Table.Cluster
-	if st.Role != replica.Leader || !seat.Chosen(own) || record.Cluster == own || seat.Related(record.Cluster, own) {
+	if st.Role != replica.Leader || !membership.Chosen(own) || record.Cluster == own || membership.Related(record.Cluster, own) {
 		return false
 	}
 	d.mu.Lock()
@@ -80,12 +80,12 @@ func (d *Driver) checkSuperseded(t *tree, st *replica.Status) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.succeeded = proved && st.Table != nil && seat.Fences(record.Cluster, st.Table.Cluster)
+	d.mu.succeeded = proved && st.Table != nil && membership.Fences(record.Cluster, st.Table.Cluster)
 }
 
 // provesDescent reports whether the record of a cluster was written with the secret of the table own, if
 // own has one. Otherwise everybody who can write to ZooKeeper could stop a cluster for good.
-func provesDescent(r *record, cluster [16]byte, own *seat.Table) bool {
+func provesDescent(r *record, cluster [16]byte, own *membership.Table) bool {
 	want := own.Descent(cluster)
 	return want == nil || hmac.Equal(want, r.Descent)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // singleNodeStatus returns a function that sets the status of the leader of a single-node cluster,
@@ -14,7 +14,7 @@ import (
 func singleNodeStatus(c [16]byte, id replica.ID) func(*replica.Status) {
 	return func(st *replica.Status) {
 		st.Founded, st.Empty, st.Role, st.Leader = true, false, replica.Leader, id
-		st.Table = &seat.Table{Cluster: c, Replicas: 1, Version: 2, Seats: []seat.Member{{Name: "x", ID: uint64(id)}}}
+		st.Table = &membership.Table{Cluster: c, Replicas: 1, Version: 2, Members: []membership.Member{{Name: "x", ID: uint64(id)}}}
 	}
 }
 
@@ -22,8 +22,8 @@ func singleNodeStatus(c [16]byte, id replica.ID) func(*replica.Status) {
 // waits while a former member is registered. Once the node serves clients, it replaces the record,
 // and former members cannot start elections.
 func succession(t *testing.T, e testEnsemble) {
-	former := seat.NewCluster()
-	next := seat.Successor(former, time.Now())
+	former := membership.NewCluster()
+	next := membership.Successor(former, time.Now())
 	old := start(t, e, 1, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(former, 1)) })
 	await(t, "the former cluster has the record", waitTimeout, func() bool { return old.r.held() == "" })
 	kept := start(t, e, 2, func(c *Config) {
@@ -38,10 +38,10 @@ func succession(t *testing.T, e testEnsemble) {
 
 // unregisteredFormerMember starts a former member that can read the successor's record, but cannot register.
 func unregisteredFormerMember(t *testing.T, e testEnsemble) {
-	former := seat.NewCluster()
+	former := membership.NewCluster()
 	kept := start(t, e, 1, func(c *Config) {
 		c.Password = "secret"
-		c.Replica.(*fakeReplica).set(singleNodeStatus(seat.Successor(former, time.Now()), 1))
+		c.Replica.(*fakeReplica).set(singleNodeStatus(membership.Successor(former, time.Now()), 1))
 	})
 	await(t, "the successor has the record", waitTimeout, func() bool { return kept.log.count("has been restored") > 0 })
 	old := start(t, e, 2, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(former, 2)) })
@@ -52,8 +52,8 @@ func unregisteredFormerMember(t *testing.T, e testEnsemble) {
 // recovered node finds that cluster's record in ZooKeeper, and replaces the record only after all
 // members of that cluster have left.
 func abandonedRecord(t *testing.T, e testEnsemble) {
-	next := seat.Successor(seat.NewCluster(), time.Now())
-	fresh := start(t, e, 1, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(seat.NewCluster(), 1)) })
+	next := membership.Successor(membership.NewCluster(), time.Now())
+	fresh := start(t, e, 1, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(membership.NewCluster(), 1)) })
 	await(t, "the fresh cluster has the record", waitTimeout, func() bool { return fresh.log.count("has been restored") > 0 })
 	kept := start(t, e, 2, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(next, 2)) })
 	await(t, "the record of the running cluster is reported", waitTimeout, func() bool { return kept.log.count("belongs to another cluster: give each") > 0 })

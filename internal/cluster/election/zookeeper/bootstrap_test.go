@@ -33,7 +33,7 @@ func unregisteredSurvivor(t *testing.T, e testEnsemble) {
 	first := start(t, e, 1, nil)
 	await(t, "the first node is registered", waitTimeout, func() bool { return len(first.Members()) == 1 })
 	second := start(t, e, 2, func(c *Config) {
-		c.Replica.(*fakeReplica).st.Peers = []replica.PeerStatus{{ID: 9, Seat: "old", Founded: true}}
+		c.Replica.(*fakeReplica).st.Peers = []replica.PeerStatus{{ID: 9, MemberName: "old", Founded: true}}
 	})
 	start(t, e, 3, nil)
 	bootstrapped := func() bool { return first.r.Status().Founded }

@@ -345,7 +345,7 @@ func (d *Driver) register(t *tree, st *replica.Status, r *roster) error {
 func (d *Driver) ownMember(st *replica.Status, r *roster, own string) *Member {
 	m := &Member{
 		ID: d.cfg.BrokerName, Position: -1, Weight: d.cfg.Weight, Node: election.NodeText(st.ID),
-		Seat: d.cfg.MemberName, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st), survivor: survivor(st, r),
+		MemberName: d.cfg.MemberName, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st), survivor: survivor(st, r),
 	}
 	if st.Empty && !st.Key.IsZero() {
 		m.Key = st.Key.String()

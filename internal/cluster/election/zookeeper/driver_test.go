@@ -16,7 +16,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/election"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	testzk "github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
@@ -149,7 +149,7 @@ func (s *fakeReplica) Address() string         { return s.address }
 func (s *fakeReplica) Hold(why string) { s.mu.Lock(); s.hold = why; s.mu.Unlock() }
 func (s *fakeReplica) held() string    { s.mu.Lock(); defer s.mu.Unlock(); return s.hold }
 func (s *fakeReplica) Found(table []byte) error {
-	t, err := seat.Decode(table)
+	t, err := membership.Decode(table)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // startCluster bootstraps a cluster of three fake replicas.
@@ -32,8 +32,8 @@ func bootstrapRace(t *testing.T, e testEnsemble) {
 	first := g[0].r.Status().Table
 	for _, r := range g {
 		st := r.r.Status()
-		if st.Table.Cluster != first.Cluster || len(st.Table.Seats) != 3 {
-			t.Errorf("node %d is in cluster %x of %v", st.ID, st.Table.Cluster, st.Table.Seats)
+		if st.Table.Cluster != first.Cluster || len(st.Table.Members) != 3 {
+			t.Errorf("node %d is in cluster %x of %v", st.ID, st.Table.Cluster, st.Table.Members)
 		}
 	}
 	// Each node has the addresses of the other two.
@@ -51,8 +51,8 @@ func bootstrapRace(t *testing.T, e testEnsemble) {
 	})
 }
 
-func threeSeats() *seat.Table {
-	return &seat.Table{Cluster: [16]byte{2}, Replicas: 3, Version: 1, Seats: []seat.Member{
+func threeSeats() *membership.Table {
+	return &membership.Table{Cluster: [16]byte{2}, Replicas: 3, Version: 1, Members: []membership.Member{
 		{Name: "a", ID: 1, Address: "10.0.0.1:1"}, {Name: "b", ID: 2, Address: "10.0.0.2:1"}, {Name: "c", ID: 3, Vacant: true},
 	}}
 }
@@ -73,7 +73,7 @@ func bootstrapWithTwoNodes(t *testing.T, e testEnsemble) {
 	a, b := start(t, e, 1, nil), start(t, e, 2, nil)
 	await(t, "two nodes bootstrap after waiting for the third", waitTimeout, func() bool { return a.r.Status().Founded && b.r.Status().Founded })
 	vacant := 0
-	for _, s := range a.r.Status().Table.Seats {
+	for _, s := range a.r.Status().Table.Members {
 		if s.Vacant {
 			vacant++
 		}

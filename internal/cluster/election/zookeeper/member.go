@@ -26,18 +26,18 @@ const (
 // A Member is the data of a node's ephemeral znode. The first six fields are ActiveMQ's, in the
 // same order, and the rest are specific to Quorate. Node is empty for an ActiveMQ broker.
 type Member struct {
-	ID        string  `json:"id"` // broker name; members with other names belong to other clusters
-	Container *string `json:"container"`
-	Address   *string `json:"address"`  // replication address; set only by a serving master
-	Position  int64   `json:"position"` // last log index while no master is known, otherwise -1
-	Weight    int     `json:"weight"`
-	Elected   *string `json:"elected"` // the master's sequence number, ten digits
-	Node      string  `json:"node"`    // node ID in the format of election.NodeText
-	Link      string  `json:"link"`    // host:port for replication connections
-	Term      uint64  `json:"term"`    // term of the last log entry
-	State     string  `json:"state"`
-	Seat      string  `json:"seat"`          // member name that the node was configured with
-	Key       string  `json:"key,omitempty"` // fingerprint of an empty node's key, which only a bootstrap uses
+	ID         string  `json:"id"` // broker name; members with other names belong to other clusters
+	Container  *string `json:"container"`
+	Address    *string `json:"address"`  // replication address; set only by a serving master
+	Position   int64   `json:"position"` // last log index while no master is known, otherwise -1
+	Weight     int     `json:"weight"`
+	Elected    *string `json:"elected"` // the master's sequence number, ten digits
+	Node       string  `json:"node"`    // node ID in the format of election.NodeText
+	Link       string  `json:"link"`    // host:port for replication connections
+	Term       uint64  `json:"term"`    // term of the last log entry
+	State      string  `json:"state"`
+	MemberName string  `json:"seat"`          // member name that the node was configured with
+	Key        string  `json:"key,omitempty"` // fingerprint of an empty node's key, which only a bootstrap uses
 
 	sequence string // ten digits from the znode's name; not part of the data
 	survivor string // see the function survivor; published because another node may be the one that bootstraps

@@ -11,7 +11,7 @@ func TestMemberBytes(t *testing.T) {
 		m    Member
 		want string
 	}{
-		{Member{ID: "ganinfo_mq", Position: 42, Weight: 1, Node: "00000000000000ff", Seat: "h:1", Link: "h:1", Term: 3, State: stateWaiting},
+		{Member{ID: "ganinfo_mq", Position: 42, Weight: 1, Node: "00000000000000ff", MemberName: "h:1", Link: "h:1", Term: 3, State: stateWaiting},
 			`{"id":"ganinfo_mq","container":null,"address":null,"position":42,"weight":1,"elected":null,` +
 				`"node":"00000000000000ff","link":"h:1","term":3,"state":"waiting","seat":"h:1"}`},
 		{Member{ID: "a<b>", Container: &container, Address: &address, Position: -1, Weight: 2, Elected: &elected, Node: "00000000000000ff", State: stateMaster},

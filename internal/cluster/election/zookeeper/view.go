@@ -86,7 +86,7 @@ func registeredVoters(st *replica.Status, r *roster) (n int, missing []string) {
 	if st.Table == nil {
 		return len(r.members), nil
 	}
-	for _, s := range st.Table.Seats {
+	for _, s := range st.Table.Members {
 		switch {
 		case s.Vacant:
 		case r.find(replica.ID(s.ID)) != nil:

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
 // After a resize, the warning about too many members uses the cluster size in the membership table,
@@ -18,7 +18,7 @@ func TestTooManyMembersAfterResize(t *testing.T) {
 	}{{3, 5, false}, {5, 3, true}} {
 		var log strings.Builder
 		d := New(Config{Replicas: c.configured, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		d.logMembers(&replica.Status{Table: &seat.Table{Replicas: c.actual}}, &roster{members: make([]Member, 5)})
+		d.logMembers(&replica.Status{Table: &membership.Table{Replicas: c.actual}}, &roster{members: make([]Member, 5)})
 		if strings.Contains(log.String(), "Too many cluster members") != c.warns {
 			t.Errorf("%+v: with 5 members, the log is %q", c, log.String())
 		}

@@ -263,7 +263,7 @@ func appendHello(b []byte, h Hello) []byte {
 	for _, start := range h.Before {
 		b = binary.BigEndian.AppendUint64(b, start)
 	}
-	return appendText(appendText(b, h.Seat), h.Address)
+	return appendText(appendText(b, h.MemberName), h.Address)
 }
 
 var errBlock = errors.New("malformed handshake")
@@ -284,7 +284,7 @@ func parseBlock(b []byte) (string, Hello, []byte, error) {
 		h.Before[i] = binary.BigEndian.Uint64(b[flag+1+8*i:])
 	}
 	b = b[fixed:]
-	if h.Seat, b, ok = cutText(b); !ok {
+	if h.MemberName, b, ok = cutText(b); !ok {
 		return "", Hello{}, nil, errBlock
 	}
 	if h.Address, b, ok = cutText(b); !ok {

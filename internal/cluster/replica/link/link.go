@@ -32,7 +32,7 @@ type Starts [32]uint64
 type Hello struct {
 	ID          ID
 	Cluster     [16]byte // zero if the node belongs to no cluster
-	Seat        string   // the node's member name
+	MemberName  string   // the node's member name
 	Incarnation uint64   // identifies this start; higher than all earlier ones
 	Before      Starts   // the earlier incarnations
 	Replicas    int

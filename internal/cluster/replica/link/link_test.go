@@ -47,7 +47,7 @@ func start(t *testing.T, id ID, token string) *node {
 	t.Helper()
 	n := &node{chanHandler: newChanHandler()}
 	n.Mesh = New(Config{Token: token, Network: TCP{}, Bind: "127.0.0.1:0", Handler: n.chanHandler, Silence: time.Minute, HandshakeTime: time.Minute,
-		Self: func() Hello { return Hello{ID: id, Seat: "s", Incarnation: 1, Replicas: 3, Address: n.addr} }})
+		Self: func() Hello { return Hello{ID: id, MemberName: "s", Incarnation: 1, Replicas: 3, Address: n.addr} }})
 	a, err := n.Listen()
 	if err != nil {
 		t.Fatal(err)
@@ -413,7 +413,7 @@ func FuzzFrames(f *testing.F) {
 }
 
 func FuzzHello(f *testing.F) {
-	f.Add(appendHello(appendText(nil, "snapshot"), Hello{ID: 1, Seat: "a", Address: "b", Replicas: 3, Empty: true}))
+	f.Add(appendHello(appendText(nil, "snapshot"), Hello{ID: 1, MemberName: "a", Address: "b", Replicas: 3, Empty: true}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		text, h, rest, err := parseBlock(b)
 		if err != nil {

@@ -52,7 +52,7 @@ func joinBy(t *testing.T, network Network, host string, id ID, incarnation uint6
 
 func joinWith(t *testing.T, network Network, host string, id ID, incarnation uint64, change func(*Config), peers ...string) *member {
 	t.Helper()
-	m := &member{network: network, hello: Hello{ID: id, Seat: host, Incarnation: incarnation, Replicas: 3, Address: host + ":1"}}
+	m := &member{network: network, hello: Hello{ID: id, MemberName: host, Incarnation: incarnation, Replicas: 3, Address: host + ":1"}}
 	conf := Config{
 		Self: m.self, Token: "secret", Network: network, Bind: host + ":1", Handler: m,
 		Clock: func() time.Duration { return time.Duration(time.Now().UnixNano()) },
@@ -171,7 +171,7 @@ func TestTwoAddressesAndItself(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, m := range []*member{a, b} {
 			if up, down := len(m.seen("up")), len(m.seen("down")); up != 1 || down != 0 {
-				t.Errorf("%s: %d times up, %d times down", m.hello.Seat, up, down)
+				t.Errorf("%s: %d times up, %d times down", m.hello.MemberName, up, down)
 			}
 		}
 		a.leave(t)
@@ -251,7 +251,7 @@ func TestSilence(t *testing.T) {
 				time.Sleep(6 * time.Second)
 				for _, m := range []*member{a, b} {
 					if len(m.seen("down")) == 0 || len(m.Peers()) != 0 {
-						t.Errorf("%s keeps a silent link", m.hello.Seat)
+						t.Errorf("%s keeps a silent link", m.hello.MemberName)
 					}
 				}
 				hold(n, false)
@@ -399,7 +399,7 @@ func TestOrderOfEvents(t *testing.T) {
 			up := false
 			for i, e := range m.events {
 				if (e.kind == "up") == up && e.kind != "payload" || e.kind == "payload" && !up {
-					t.Fatalf("%s, event %d: %s while up is %v", m.hello.Seat, i, e.kind, up)
+					t.Fatalf("%s, event %d: %s while up is %v", m.hello.MemberName, i, e.kind, up)
 				}
 				up = up && e.kind == "payload" || e.kind == "up"
 			}

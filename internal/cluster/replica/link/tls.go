@@ -166,7 +166,7 @@ func (m *Mesh) checkCertificate(c *conn, peer Hello) error {
 	case c.mode == byCertificate:
 		return sslcontext.Named(c.state().PeerCertificates[0], m.certificateName(peer.Address))
 	case !slices.Contains(m.modes(), byKey):
-		return fmt.Errorf(`%s has no certificate, but %s requires one: give all nodes bind="ssl://…"`, peer.Seat, m.cfg.Self().Seat)
+		return fmt.Errorf(`%s has no certificate, but %s requires one: give all nodes bind="ssl://…"`, peer.MemberName, m.cfg.Self().MemberName)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (m *Mesh) checkCertificate(c *conn, peer Hello) error {
 // logEncryption logs how a new outbound connection is protected, unless that is the default.
 // passedOver is the reason why the preferred mode has failed, or nil.
 func (m *Mesh) logEncryption(out *outbound, passedOver error) {
-	log := m.cfg.Log.With("to", out.addr, "node", out.hello.Seat)
+	log := m.cfg.Log.With("to", out.addr, "node", out.hello.MemberName)
 	switch {
 	case out.conn.mode == unencrypted:
 		log.Warn("Replication connection is not encrypted", "reason", reason(passedOver))

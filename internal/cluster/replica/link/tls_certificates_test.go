@@ -105,12 +105,12 @@ func TestTLSCombinations(t *testing.T) {
 						got = map[bool]string{false: keys, true: certificates}[p[0].Proof.Approved]
 					}
 					if got != c.want {
-						t.Errorf("%s: %s, want %s\n%s", m.hello.Seat, got, c.want, m.lines.all())
+						t.Errorf("%s: %s, want %s\n%s", m.hello.MemberName, got, c.want, m.lines.all())
 					}
 				}
 				for m, want := range map[*member]string{a: c.logA, b: c.logB} {
 					if m.lines.count(want) == 0 {
-						t.Errorf("%s did not log %q:\n%s", m.hello.Seat, want, m.lines.all())
+						t.Errorf("%s did not log %q:\n%s", m.hello.MemberName, want, m.lines.all())
 					}
 				}
 				a.leave(t)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A consumer is a receiving application. It connects when a step needs it.
@@ -18,7 +18,7 @@ type consumer struct {
 	proxy  *proxy
 	conn   receiver
 
-	held   []*history.Delivery // received and not yet settled
+	held   []*checker.Delivery // received and not yet settled
 	branch string              // the prepared XA branch that contains the held messages
 	// orphaned is true if the connection that prepared the branch has ended. The branch can then be
 	// committed only through XA recovery.

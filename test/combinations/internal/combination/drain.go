@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A drainer consumes all messages that remain after the last step.
@@ -144,7 +144,7 @@ func (r *run) mayWithhold(c *consumer, e *entry) bool {
 // awaited returns the messages that a consumer must still receive without reconnecting.
 func (r *run) awaited(c *consumer) (entries []*entry) {
 	for _, e := range r.ledger.entries {
-		var withheld []*history.Target
+		var withheld []*checker.Target
 		for _, holder := range r.consumers {
 			// A copy that expires can become a dead letter without any delivery.
 			if (holder.target == c.target || e.expiring) && r.mayWithhold(holder, e) {

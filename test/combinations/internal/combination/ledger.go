@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // An outcome is the result of a send or an acknowledgement, as seen by the client.
@@ -22,29 +22,29 @@ func (o outcome) String() string { return [...]string{"unknown", "confirmed", "r
 // A ledger lists the messages of a run. It tells a history which copies the scenario's routing
 // produces and what the clients have seen, and the history judges.
 type ledger struct {
-	*history.History
+	*checker.History
 	// discards is true if the dead letter policy drops messages.
 	discards bool
 	// atLeastOnce is true if a broker in the scenario does not promise to recognise a resend.
 	atLeastOnce bool
 
 	entries []*entry
-	targets map[string]*history.Target // queues and subscriptions, by name
+	targets map[string]*checker.Target // queues and subscriptions, by name
 }
 
 // newLedger returns an empty ledger. attempts is the number of deliveries that must precede a dead letter
 // caused by failures.
 func newLedger(discards, atLeastOnce bool, attempts int) *ledger {
 	return &ledger{
-		History:  history.Under(history.Rules{LateAcks: true, Discards: discards, Attempts: attempts}),
-		discards: discards, atLeastOnce: atLeastOnce, targets: map[string]*history.Target{},
+		History:  checker.Under(checker.Rules{LateAcks: true, Discards: discards, Attempts: attempts}),
+		discards: discards, atLeastOnce: atLeastOnce, targets: map[string]*checker.Target{},
 	}
 }
 
 // An entry describes one message.
 type entry struct {
-	key              history.Key
-	request          *history.Request
+	key              checker.Key
+	request          *checker.Request
 	body             string // the message's name, which is the first word of its body
 	padding          string // follows the name in the body
 	extra            int    // copies for each target beyond the first, such as repeats
@@ -60,17 +60,17 @@ type entry struct {
 
 func (l *ledger) add() *entry {
 	n := len(l.entries) + 1
-	e := &entry{key: history.Key{Producer: "m", Seq: n}, request: l.Begin(), body: fmt.Sprint("m", n)}
-	e.request.Send(history.Message{Key: e.key})
+	e := &entry{key: checker.Key{Producer: "m", Seq: n}, request: l.Begin(), body: fmt.Sprint("m", n)}
+	e.request.Send(checker.Message{Key: e.key})
 	e.request.Submit()
 	l.entries = append(l.entries, e)
 	return e
 }
 
-func (l *ledger) target(name string) *history.Target {
+func (l *ledger) target(name string) *checker.Target {
 	if l.targets[name] == nil {
 		// Not all clients of a scenario reveal the redelivered flag.
-		l.targets[name] = &history.Target{Name: name, Unflagged: true, Repeats: l.atLeastOnce}
+		l.targets[name] = &checker.Target{Name: name, Unflagged: true, Repeats: l.atLeastOnce}
 	}
 	return l.targets[name]
 }
@@ -108,20 +108,20 @@ func (l *ledger) sent(e *entry, o outcome) {
 }
 
 // receive records a delivery from a target, or a dead letter if target is empty.
-func (l *ledger) receive(body, target string) (*entry, *history.Delivery) {
-	e := &entry{key: history.Key{Producer: fmt.Sprintf("%.40q (%d bytes)", body, len(body))}}
+func (l *ledger) receive(body, target string) (*entry, *checker.Delivery) {
+	e := &entry{key: checker.Key{Producer: fmt.Sprintf("%.40q (%d bytes)", body, len(body))}}
 	if i := slices.IndexFunc(l.entries, func(e *entry) bool { return e.body+e.padding == body }); i >= 0 {
 		e = l.entries[i]
 	}
 	e.seenAt = append(e.seenAt, target)
 	// A client library may pass on a message that it fetched long ago, so only a confirmed
 	// acknowledgement proves a duplicate. The history assumes that of a connection as old as this.
-	d := history.Delivery{Key: e.key, Queue: target, Conn: history.Conn{Opened: time.Unix(0, 0)}}
+	d := checker.Delivery{Key: e.key, Queue: target, Conn: checker.Conn{Opened: time.Unix(0, 0)}}
 	if target != "" {
 		d.Target = l.target(target)
 	} else {
-		d.Queue, d.Cause = "a dead letter queue", history.Rejected
-		d.Target = &history.Target{Unflagged: true, Repeats: l.atLeastOnce || e.expiring} // a message can expire while a consumer holds it
+		d.Queue, d.Cause = "a dead letter queue", checker.Rejected
+		d.Target = &checker.Target{Unflagged: true, Repeats: l.atLeastOnce || e.expiring} // a message can expire while a consumer holds it
 	}
 	return e, l.Received(d)
 }
@@ -136,7 +136,7 @@ func (l *ledger) deadLetter(body string) {
 }
 
 // settle records the outcome of the acknowledgement of one delivery.
-func (l *ledger) settle(d *history.Delivery, o outcome) {
+func (l *ledger) settle(d *checker.Delivery, o outcome) {
 	switch o {
 	case confirmed:
 		l.Acked(d)
@@ -149,7 +149,7 @@ func (l *ledger) settle(d *history.Delivery, o outcome) {
 
 // lacks reports whether a target must still deliver a message. The excused targets need neither a copy
 // nor a dead letter.
-func (l *ledger) lacks(target string, e *entry, excused ...*history.Target) bool {
+func (l *ledger) lacks(target string, e *entry, excused ...*checker.Target) bool {
 	return slices.Contains(l.Lacking(e.key, excused...), l.target(target))
 }
 

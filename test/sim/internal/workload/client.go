@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -175,7 +175,7 @@ func (c *client) awaitAnswers(n int) {
 }
 
 // submit submits a request to the history, and returns the function that reports its outcome.
-func submit(r *history.Request) func(error) {
+func submit(r *checker.Request) func(error) {
 	r.Submit()
 	return func(err error) {
 		if err == nil {
@@ -188,7 +188,7 @@ func submit(r *history.Request) func(error) {
 
 // A transaction is a local transaction or an XA branch.
 type transaction struct {
-	*history.Request
+	*checker.Request
 	c       *client
 	xa      bool
 	headers []string

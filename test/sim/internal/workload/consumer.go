@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -13,7 +13,7 @@ import (
 type consumer struct {
 	*client
 	source  string
-	box     *history.Target
+	box     *checker.Target
 	headers []string  // of the SUBSCRIBE
 	late    bool      // it starts after the faults, and finds a backlog
 	rejects bool      // it rejects some messages
@@ -26,14 +26,14 @@ type consumer struct {
 	subscription string // id of the current one
 	cumulative   bool
 	final        bool                 // it has subscribed after the faults
-	seen         map[history.Key]bool // only if exact
+	seen         map[checker.Key]bool // only if exact
 	held         []delivery
-	received     []*history.Delivery // all deliveries of the subscription
+	received     []*checker.Delivery // all deliveries of the subscription
 }
 
 // A delivery is a message that a consumer has not settled.
 type delivery struct {
-	*history.Delivery
+	*checker.Delivery
 	id string
 }
 
@@ -111,7 +111,7 @@ func (c *consumer) delivered(f *wire.Frame) {
 	if !again && f.Headers["subscription"] != c.subscription && c.history.Overtaken(key, c.box) {
 		return
 	}
-	d := delivery{c.history.Received(history.Delivery{Key: key, Target: c.box, Queue: c.source, Redelivered: again}), f.Headers["ack"]}
+	d := delivery{c.history.Received(checker.Delivery{Key: key, Target: c.box, Queue: c.source, Redelivered: again}), f.Headers["ack"]}
 	c.noteReceived(c.source, key)
 	c.logf("receives %v as %s, redelivered %v", key, d.id, again)
 	if c.exact {
@@ -123,9 +123,9 @@ func (c *consumer) delivered(f *wire.Frame) {
 }
 
 // checkFlag reports a redelivered flag on a message that was never delivered.
-func (c *consumer) checkFlag(key history.Key, flagged bool) {
+func (c *consumer) checkFlag(key checker.Key, flagged bool) {
 	if c.seen == nil {
-		c.seen = map[history.Key]bool{}
+		c.seen = map[checker.Key]bool{}
 	}
 	excused := c.recovered || c.stalls && len(c.seen) == 0 // a disconnect may have lost the first delivery
 	if flagged && !c.seen[key] && !excused {
@@ -167,7 +167,7 @@ func (c *consumer) resubscribe() {
 
 // take moves one delivery into a request, or several in the cumulative mode. It returns the id to
 // acknowledge.
-func (c *consumer) take(r *history.Request) string {
+func (c *consumer) take(r *checker.Request) string {
 	last := c.Rand.IntN(len(c.held))
 	first, id := last, c.held[last].id
 	if c.cumulative {

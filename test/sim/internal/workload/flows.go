@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/console/api"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -69,9 +69,9 @@ func (f *flow) client(role string) *client {
 }
 
 // queue returns the route to a new queue.
-func (f *flow) queue(suffix string, rules history.Target) route {
+func (f *flow) queue(suffix string, rules checker.Target) route {
 	rules.Name = f.name + suffix
-	return route{destination: "/queue/" + rules.Name, boxes: []*history.Target{&rules}}
+	return route{destination: "/queue/" + rules.Name, boxes: []*checker.Target{&rules}}
 }
 
 // producer starts a producer. The caller may change it, because it runs only after Start has returned.
@@ -101,7 +101,7 @@ func (r route) at(destination string) route {
 }
 
 func (f *flow) single() {
-	q := f.queue("", history.Target{Ordered: true})
+	q := f.queue("", checker.Target{Ordered: true})
 	f.replayable(q)
 	f.producer(q)
 	f.producer(q)
@@ -110,7 +110,7 @@ func (f *flow) single() {
 
 // backlog keeps large messages in the store while the log moves on.
 func (f *flow) backlog() {
-	q := f.queue("", history.Target{Ordered: true})
+	q := f.queue("", checker.Target{Ordered: true})
 	f.replayable(q)
 	q.padding = 6 << 10
 	f.producer(q)
@@ -120,7 +120,7 @@ func (f *flow) backlog() {
 // untouched checks that a change of master flags no message of a queue without a consumer. In planned operations, the
 // queue may also have a consumer that holds only the first message.
 func (f *flow) untouched() {
-	q := f.queue("", history.Target{Ordered: true})
+	q := f.queue("", checker.Target{Ordered: true})
 	f.replayable(q)
 	f.producer(q).volatile = false
 	c := f.consumer(q)
@@ -130,7 +130,7 @@ func (f *flow) untouched() {
 }
 
 func (f *flow) shared() {
-	q := f.queue("", history.Target{})
+	q := f.queue("", checker.Target{})
 	f.replayable(q)
 	f.producer(q, q, q.with("JMSXGroupID", "g"), q.with("JMSXGroupID", "h"))
 	for range 3 {
@@ -139,7 +139,7 @@ func (f *flow) shared() {
 }
 
 func (f *flow) selected() {
-	x, y := f.queue("", history.Target{Ordered: true}), f.queue("", history.Target{Ordered: true})
+	x, y := f.queue("", checker.Target{Ordered: true}), f.queue("", checker.Target{Ordered: true})
 	f.replayable(x)
 	f.producer(x.with("kind", "x"), y.with("kind", "y"))
 	f.consumer(x, "selector", "kind = 'x'")
@@ -148,7 +148,7 @@ func (f *flow) selected() {
 
 // fanout sends to two queues at once. A wildcard consumer reads one of them and a third queue.
 func (f *flow) fanout() {
-	a, b := f.queue(".a", history.Target{Ordered: true}), f.queue(".b.x", history.Target{Ordered: true})
+	a, b := f.queue(".a", checker.Target{Ordered: true}), f.queue(".b.x", checker.Target{Ordered: true})
 	both := route{destination: a.destination + "," + b.boxes[0].Name, boxes: append(a.boxes, b.boxes...)}
 	f.producer(both, b.at("/queue/"+f.name+".b.y")).protocol = openWire
 	f.replayable(a)
@@ -158,13 +158,13 @@ func (f *flow) fanout() {
 
 // topic has a durable subscriber and an MQTT session, and publishers of MQTT and another protocol.
 func (f *flow) topic() {
-	t := f.queue("", history.Target{Ordered: true}).at("/topic/" + f.name)
+	t := f.queue("", checker.Target{Ordered: true}).at("/topic/" + f.name)
 	durable := f.consumer(t, "activemq.subscriptionName", "durable")
 	newDevice := func(role string) *device {
 		return &device{Workload: f.Workload, name: f.clientName(role), topic: strings.ReplaceAll(f.name, ".", "/"), qos: oneOf[byte](f.Workload, 1, 2, 2)}
 	}
 	sub, pub := newDevice("c"), newDevice("p")
-	sub.box, sub.received = &history.Target{Name: sub.name, Ordered: true}, map[uint16]*history.Request{}
+	sub.box, sub.received = &checker.Target{Name: sub.name, Ordered: true}, map[uint16]*checker.Request{}
 	t.boxes = append(t.boxes, sub.box)
 	ready := func() bool { return durable.subscribed && sub.subscribed }
 	spawn(f.consuming, sub.name, sub.subscribe)
@@ -175,7 +175,7 @@ func (f *flow) topic() {
 
 // pipeline consumes and sends in one transaction, which is local or XA.
 func (f *flow) pipeline() {
-	in, out := f.queue(".in", history.Target{}), f.queue(".out", history.Target{})
+	in, out := f.queue(".in", checker.Target{}), f.queue(".out", checker.Target{})
 	f.replayable(in, out)
 	p := f.producer(in)
 	if p.xa = p.protocol == openWire; p.xa {
@@ -196,7 +196,7 @@ func (c *client) useXA() { c.fragile, c.refusals = true, append(c.refusals, "XAE
 
 // limited fills a short queue. STOMP closes the connection at the limit, which keeps the order.
 func (f *flow) limited() {
-	q := f.queue("", history.Target{Ordered: true, Limited: true})
+	q := f.queue("", checker.Target{Ordered: true, Limited: true})
 	q.small = true
 	p := f.producer(q)
 	if p.fragile, p.refusals = true, []string{"limit", "ResourceAllocation"}; p.resends || f.chance(2) {
@@ -214,7 +214,7 @@ func (f *flow) limited() {
 // deadLetters rejects messages and lets them expire. An operator may retry them.
 func (f *flow) deadLetters() {
 	retries := f.chance(2)
-	q := f.queue("", history.Target{Unflagged: retries})
+	q := f.queue("", checker.Target{Unflagged: retries})
 	expiring := q
 	expiring.lifetime = 2 * time.Second
 	f.producer(q, q, expiring)
@@ -226,7 +226,7 @@ func (f *flow) deadLetters() {
 }
 
 func (f *flow) scheduled() {
-	q := f.queue("", history.Target{})
+	q := f.queue("", checker.Target{})
 	f.replayable(q)
 	q.delay = 3 * time.Second
 	f.producer(q)
@@ -305,7 +305,7 @@ func (f *flow) whileDraining(step func()) {
 // private sends to the client's own temporary queue or non-durable subscription. The messages must
 // arrive as long as the connection stays open.
 func (f *flow) private() {
-	c := &consumer{client: f.client("c"), box: new(history.Target)}
+	c := &consumer{client: f.client("c"), box: new(checker.Target)}
 	p := &producer{client: c.client, volatile: true}
 	c.fragile = f.Crashes // a disconnect reports the loss of its messages
 	kind := "/topic/"
@@ -316,7 +316,7 @@ func (f *flow) private() {
 		for !closed(f.drained) {
 			if c.connect() {
 				f.history.Emptied(c.box)
-				q := f.queue("."+c.newID(), history.Target{Ordered: true})
+				q := f.queue("."+c.newID(), checker.Target{Ordered: true})
 				c.box, c.source = q.boxes[0], kind+q.boxes[0].Name
 				p.routes = []route{q.at(c.source)}
 				c.subscribe()
@@ -339,7 +339,7 @@ func (f *flow) private() {
 // async sends without confirmations. A planned operation must not lose such a message, even if an
 // open browser forces a disconnect.
 func (f *flow) async() {
-	q := f.queue("", history.Target{Ordered: !f.Crashes})
+	q := f.queue("", checker.Target{Ordered: !f.Crashes})
 	f.consumer(q)
 	p := &producer{client: f.client("p"), routes: []route{q}, volatile: true}
 	browses := f.chance(2)
@@ -373,7 +373,7 @@ func (f *flow) async() {
 // moved lets an operator move messages back and forth between two queues. The second queue may be
 // too short, and must not drop messages to make room.
 func (f *flow) moved() {
-	q := f.queue(".a", history.Target{Unflagged: true})
+	q := f.queue(".a", checker.Target{Unflagged: true})
 	f.producer(q)
 	f.consumer(q).late = f.chance(2)
 	other := f.name + oneOf(f.Workload, ".b", ".b", ".short")
@@ -392,7 +392,7 @@ func (f *flow) shuttle(from, to string) {
 // purged lets an operator purge and remove messages, delete their queue, and restore all of them from the bin.
 func (f *flow) purged() {
 	late := f.chance(2)
-	q := f.queue("", history.Target{Unflagged: true, Repeats: !late}) // a purge includes the messages that consumers hold
+	q := f.queue("", checker.Target{Unflagged: true, Repeats: !late}) // a purge includes the messages that consumers hold
 	p := f.producer(q)
 	p.fragile, p.refusals = true, []string{"deleted", "Invalid destination", "In use"} // a send or commit can lose the race with a slow deletion
 	c := f.consumer(q)
@@ -423,7 +423,7 @@ func (f *flow) purged() {
 
 // bridged sends messages across the bridge in both directions.
 func (f *flow) bridged() {
-	out, in := f.queue(".out", history.Target{}), f.queue(".in", history.Target{})
+	out, in := f.queue(".out", checker.Target{}), f.queue(".in", checker.Target{})
 	f.forwarded = out.boxes[0]
 	near, far := f.producer(out), f.producer(in)
 	if f.Crashes { // a broker remembers the forwarded non-persistent messages only in memory

@@ -6,13 +6,13 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A message is one message of a producer. Its key consists of its stream, whose messages keep their
 // order, and its number within the round.
 type message struct {
-	history.Message
+	checker.Message
 	size int // bytes of the body after the number
 }
 
@@ -23,7 +23,7 @@ func (w *Workload) newMessage(stream string, persistent bool) *message {
 		m.size = 70 << 10
 	}
 	w.messages = append(w.messages, m)
-	m.Key = history.Key{Producer: stream, Seq: len(w.messages)}
+	m.Key = checker.Key{Producer: stream, Seq: len(w.messages)}
 	m.Volatile, m.Optional = !persistent, !persistent && w.Crashes
 	return m
 }
@@ -39,11 +39,11 @@ func (m *message) body() []byte {
 }
 
 // keyOf returns the key of a received body. A changed body gets a key that was never sent.
-func (w *Workload) keyOf(body []byte) history.Key {
+func (w *Workload) keyOf(body []byte) checker.Key {
 	number, _, _ := bytes.Cut(body, []byte(" "))
 	n, err := strconv.Atoi(string(number))
 	if sent := err == nil && n >= 1 && n <= len(w.messages); sent && bytes.Equal(body, w.messages[n-1].body()) {
 		return w.messages[n-1].Key
 	}
-	return history.Key{Producer: fmt.Sprintf("%.20q (%d bytes)", body, len(body))}
+	return checker.Key{Producer: fmt.Sprintf("%.20q (%d bytes)", body, len(body))}
 }

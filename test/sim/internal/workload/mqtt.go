@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/codec/mqtt"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -20,8 +20,8 @@ type device struct {
 	conn       *wire.MQTTConn // nil while it is disconnected
 	subscribed bool
 
-	box      *history.Target
-	received map[uint16]*history.Request // the QoS 2 deliveries that await PUBREL
+	box      *checker.Target
+	received map[uint16]*checker.Request // the QoS 2 deliveries that await PUBREL
 
 	stream   int
 	inFlight []*publication
@@ -30,7 +30,7 @@ type device struct {
 // A publication is a PUBLISH whose exchange is not complete.
 type publication struct {
 	mqtt.Publish
-	request  *history.Request
+	request  *checker.Request
 	released bool
 }
 
@@ -94,7 +94,7 @@ func (d *device) read(conn *wire.MQTTConn, host string) {
 // delivered passes a message to the application. With QoS 2, the application gets no redelivery.
 func (d *device) delivered(p *mqtt.Publish) {
 	if p.QoS < 2 || d.received[p.ID] == nil {
-		c := d.history.Received(history.Delivery{Key: d.keyOf(p.Payload), Target: d.box, Queue: d.topic, Redelivered: p.Dup && p.QoS < 2})
+		c := d.history.Received(checker.Delivery{Key: d.keyOf(p.Payload), Target: d.box, Queue: d.topic, Redelivered: p.Dup && p.QoS < 2})
 		d.Logf(d.name, "receives %v as %d, QoS %d, duplicate %v", c.Key, p.ID, p.QoS, p.Dup)
 		r := d.history.Begin()
 		r.Ack(c)
@@ -157,7 +157,7 @@ func (d *device) subscribe() {
 	d.disconnect()
 }
 
-func (d *device) publish(ready func() bool, to []*history.Target) {
+func (d *device) publish(ready func() bool, to []*checker.Target) {
 	for !ready() {
 		time.Sleep(50 * ms)
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // maxMessages bounds the messages of one producer, and with them the cost of a round.
@@ -15,7 +15,7 @@ const maxMessages = 300
 // A route is a destination with the targets that receive its messages.
 type route struct {
 	destination string
-	boxes       []*history.Target
+	boxes       []*checker.Target
 	headers     []string
 	small       bool          // no message has more than 4 KB
 	padding     int           // added to the size of each message
@@ -39,7 +39,7 @@ type producer struct {
 
 // A resend is a message that its producer repeats until it is confirmed.
 type resend struct {
-	request *history.Request
+	request *checker.Request
 	body    []byte
 	headers []string
 }
@@ -97,7 +97,7 @@ func (p *producer) step() {
 }
 
 // compose adds a new message to a request, and returns the content of its frame.
-func (p *producer) compose(r *history.Request) (body []byte, headers []string) {
+func (p *producer) compose(r *checker.Request) (body []byte, headers []string) {
 	p.sent++
 	to := oneOf(p.Workload, p.routes...)
 	m := p.newMessage(fmt.Sprint(p.name, "/", p.stream, to.destination), !p.volatile || p.chance(2))

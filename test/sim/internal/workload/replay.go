@@ -6,12 +6,12 @@ import (
 	"time"
 
 	stored "github.com/quorate/quorate/internal/storage/history"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A consumption is the model of one queue's history. Only consumers take messages from that queue, so at the end of
 // a round, its history must have exactly the persistent messages that they have received.
-type consumption map[history.Key]bool
+type consumption map[checker.Key]bool
 
 // replayable makes the round check the history of a route's queue.
 func (f *flow) replayable(routes ...route) {
@@ -21,7 +21,7 @@ func (f *flow) replayable(routes ...route) {
 }
 
 // noteReceived adds a delivery to the model of its queue, if there is one.
-func (w *Workload) noteReceived(source string, key history.Key) {
+func (w *Workload) noteReceived(source string, key checker.Key) {
 	if model := w.consumed[source]; model != nil && key.Seq > 0 {
 		model[key] = !w.messages[key.Seq-1].Volatile
 	}

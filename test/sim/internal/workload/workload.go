@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 const ms = time.Millisecond
@@ -50,7 +50,7 @@ type Config struct {
 // A Workload is the traffic of one round.
 type Workload struct {
 	Config
-	history   *history.History
+	history   *checker.History
 	messages  []*message
 	producing map[string]bool // the clients that end by themselves after Finish has begun
 	consuming map[string]bool // the other clients
@@ -58,7 +58,7 @@ type Workload struct {
 	drained   chan struct{}
 	hurry     chan struct{} // closed and replaced by Hurry
 	busyUntil time.Time
-	forwarded *history.Target // the queue that a bridge forwards to the remote broker; may be nil
+	forwarded *checker.Target // the queue that a bridge forwards to the remote broker; may be nil
 	recovered bool            // see ClusterRecovered
 	began     time.Time
 	consumed  map[string]consumption // by destination
@@ -75,12 +75,12 @@ func (w *Workload) ClusterRecovered() {
 
 // Start starts the clients of a few random flows.
 func Start(cfg Config) *Workload {
-	rules := history.Rules{
+	rules := checker.Rules{
 		Simulated: true, Delayed: true, LateAcks: cfg.Takeovers && cfg.Crashes,
 		Fail: func(violation string) { cfg.Fail("%s", violation) },
 	}
 	w := &Workload{
-		Config: cfg, history: history.Under(rules), producing: map[string]bool{}, consuming: map[string]bool{},
+		Config: cfg, history: checker.Under(rules), producing: map[string]bool{}, consuming: map[string]bool{},
 		finishing: make(chan struct{}), drained: make(chan struct{}), hurry: make(chan struct{}),
 		began: time.Now(), consumed: map[string]consumption{},
 	}

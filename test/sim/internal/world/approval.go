@@ -30,5 +30,5 @@ func (h *host) approve(a replica.Applicant) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	err := console.NewClient(h.socket()).Ask(ctx, "POST", "/members", map[string]string{"do": "approve", "node": a.Key.String()}, nil)
-	h.w.story.logf(h.name, "is asked to approve %s: %v", a.Seat, err)
+	h.w.story.logf(h.name, "is asked to approve %s: %v", a.MemberName, err)
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/node"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -140,7 +140,7 @@ func (l *process) openReplica(cfg replica.Config) (_ *replica.Node, err error) {
 		m.begin()
 		cfg.Machine = m
 	}
-	old, _ := seat.LoadIdentity(l.disk, storeDir) // zero if there is none
+	old, _ := membership.LoadIdentity(l.disk, storeDir) // zero if there is none
 	if l.node, err = replica.Open(cfg); err == nil && l.amnesic && uint64(l.node.Status().ID) == old.ID {
 		w.checker.violation("%s may have lost acknowledged entries, but keeps its identity", h.name)
 	}

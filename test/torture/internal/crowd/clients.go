@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -29,7 +29,7 @@ func (p *producer) work(conn *wire.Conn, addr string) {
 	defer p.c.connected.Add(-1)
 	every := time.Duration(float64(p.c.o.Connections/2) / p.c.o.Rate * float64(time.Second))
 	var mu sync.Mutex
-	var inFlight history.Key // Seq is 0 if no message is in flight
+	var inFlight checker.Key // Seq is 0 if no message is in flight
 	var t *time.Timer
 	closed := false
 	send := func() {
@@ -41,7 +41,7 @@ func (p *producer) work(conn *wire.Conn, addr string) {
 			t.Reset(every / 10)
 		default:
 			p.seq++
-			inFlight = history.Key{Producer: p.name, Seq: p.seq}
+			inFlight = checker.Key{Producer: p.name, Seq: p.seq}
 			p.c.history.Sent(inFlight)
 			_ = conn.Write("SEND", []byte(inFlight.String()+" "+filler), "destination", p.queue, "persistent", "true", "receipt", strconv.Itoa(p.seq))
 			t.Reset(every)
@@ -92,7 +92,7 @@ func (s *consumer) work(conn *wire.Conn, addr string) {
 			s.c.connected.Add(-1)
 		}
 	}()
-	inFlight := map[string]*history.Delivery{}
+	inFlight := map[string]*checker.Delivery{}
 	for {
 		f, err := conn.Read()
 		if err != nil {
@@ -100,8 +100,8 @@ func (s *consumer) work(conn *wire.Conn, addr string) {
 		}
 		switch id := f.Headers["ack"]; f.Command {
 		case "MESSAGE":
-			d := h.Received(history.Delivery{Key: parseKey(f.Body), Queue: s.queue, ID: f.Headers["message-id"],
-				Conn: history.Conn{Name: conn.LocalAddr().String(), Addr: addr, Opened: opened}, Redelivered: f.Headers["redelivered"] == "true"})
+			d := h.Received(checker.Delivery{Key: parseKey(f.Body), Queue: s.queue, ID: f.Headers["message-id"],
+				Conn: checker.Conn{Name: conn.LocalAddr().String(), Addr: addr, Opened: opened}, Redelivered: f.Headers["redelivered"] == "true"})
 			h.Taking(d)
 			inFlight[id] = d
 			if conn.Write("ACK", nil, "id", id, "receipt", id) != nil {

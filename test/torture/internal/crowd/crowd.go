@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -34,8 +34,8 @@ const (
 // A Crowd is a set of clients that run until Stop is called.
 type Crowd struct {
 	o         Options
-	history   *history.History
-	pulse     history.Pulse
+	history   *checker.History
+	pulse     checker.Pulse
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
 	logins    chan struct{}
@@ -50,7 +50,7 @@ type Crowd struct {
 // Start starts all clients.
 func Start(ctx context.Context, o Options) *Crowd {
 	c := &Crowd{o: o, logins: make(chan struct{}, maxLogins), changed: make(chan struct{}), sending: true}
-	c.history = history.Under(history.Rules{Kind: "crowd", Pulse: &c.pulse})
+	c.history = checker.Under(checker.Rules{Kind: "crowd", Pulse: &c.pulse})
 	ctx, c.cancel = context.WithCancel(ctx)
 	c.wg.Go(func() { c.findMaster(ctx) })
 	for i := range o.Connections / 2 {
@@ -186,12 +186,12 @@ func (c *Crowd) settle(ctx context.Context) {
 func (c *Crowd) Stop() { c.cancel(); c.wg.Wait() }
 
 // parseKey parses the message key at the start of a body.
-func parseKey(body []byte) history.Key {
+func parseKey(body []byte) checker.Key {
 	word, _, _ := strings.Cut(string(body), " ")
 	name, seq, _ := strings.Cut(word, ":")
 	n, err := strconv.Atoi(seq)
 	if err != nil {
-		return history.Key{Producer: "unreadable " + word}
+		return checker.Key{Producer: "unreadable " + word}
 	}
-	return history.Key{Producer: name, Seq: n}
+	return checker.Key{Producer: name, Seq: n}
 }

@@ -174,7 +174,7 @@ func replace(a *Act) {
 		}
 	}
 	a.passDiskLoss(old, replacement)
-	a.Seat(members...)
+	a.SetMembers(members...)
 	a.Cluster.Configure(members...)
 	a.wait(time.Millisecond, 3*time.Second)
 	a.start(replacement)

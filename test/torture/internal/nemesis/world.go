@@ -53,8 +53,8 @@ func (w *World) Members() []*proc.Node {
 	return slices.Clone(w.members)
 }
 
-// Seat sets the list of members.
-func (w *World) Seat(members ...*proc.Node) {
+// SetMembers sets the list of members.
+func (w *World) SetMembers(members ...*proc.Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.members = slices.Clone(members)
@@ -200,7 +200,7 @@ func (w *World) incompleteReason(ctx context.Context) string {
 	}
 	for _, s := range st.Members {
 		if s.Vacant || s.Learning || !s.Up {
-			return fmt.Sprintf("member %s: vacant %v, learning %v, up %v", s.Seat, s.Vacant, s.Learning, s.Up)
+			return fmt.Sprintf("member %s: vacant %v, learning %v, up %v", s.MemberName, s.Vacant, s.Learning, s.Up)
 		}
 	}
 	return ""

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/testkit/history"
+	"github.com/quorate/quorate/internal/testkit/checker"
 )
 
 // A request is a frame that awaits its receipt.
@@ -25,20 +25,20 @@ type audit struct {
 	pending   map[string]request // by receipt id
 	sent      int                // number of the last message
 	delivered int                // highest number that was delivered
-	history   *history.History
+	history   *checker.History
 	violation error // the first one that the history has found
 }
 
 // An audit's history has one queue and one connection.
 const ownQueue = "its queue"
 
-var ownConn = history.Conn{Name: "its producer", Addr: "the same node"}
+var ownConn = checker.Conn{Name: "its producer", Addr: "the same node"}
 
-func key(seq int) history.Key { return history.Key{Producer: "message", Seq: seq} }
+func key(seq int) checker.Key { return checker.Key{Producer: "message", Seq: seq} }
 
 func newAudit() *audit {
 	a := &audit{pending: map[string]request{}}
-	a.history = history.Under(history.Rules{Steady: true, Fail: func(text string) { a.violation = cmp.Or(a.violation, errors.New(text)) }})
+	a.history = checker.Under(checker.Rules{Steady: true, Fail: func(text string) { a.violation = cmp.Or(a.violation, errors.New(text)) }})
 	a.history.Subscribed(key(0).Producer, ownQueue, ownConn)
 	return a
 }
@@ -64,7 +64,7 @@ func (a *audit) receipt(id string) (request, error) {
 
 // delivery records a message. It withholds the redelivered flag from the history.
 func (a *audit) delivery(seq int) error {
-	a.history.Taking(a.history.Received(history.Delivery{Key: key(seq), Queue: ownQueue, Conn: ownConn}))
+	a.history.Taking(a.history.Received(checker.Delivery{Key: key(seq), Queue: ownQueue, Conn: ownConn}))
 	a.delivered = max(a.delivered, seq)
 	return a.violation
 }

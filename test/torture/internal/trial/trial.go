@@ -110,7 +110,7 @@ func (r *trial) start() {
 	}
 	c := proc.New(r, setup)
 	r.world.Cluster = c
-	r.world.Seat(c.Nodes[:r.Nodes]...)
+	r.world.SetMembers(c.Nodes[:r.Nodes]...)
 	for _, n := range c.Nodes {
 		r.watch(n)
 	}
