@@ -14,11 +14,6 @@ settings := -trimpath -gcflags=all=-dwarf=false
 export GOFLAGS := $(filter-out $(settings),$(shell go env GOFLAGS)) $(settings)
 # The compiler and the linters are a fifth faster with fewer garbage collections.
 fast_gc := env GOGC=400
-# The CPU profile for profile-guided optimization. A profile makes Go compile every dependency again,
-# so the tests build without it. For the same reason it is not named default.pgo.
-PGO ?= cmd/quorate/cpu.pgo
-test e2e suite fuzz torture record: export PGO = off
-test-%: export PGO = off
 # Maven runs only briefly, so the JVM's optimizing compiler costs more time than it saves.
 export MAVEN_OPTS += -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
@@ -32,7 +27,7 @@ help:
 	@awk -F':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' Makefile
 
 build: ## build the static binary bin/quorate
-	$(fast_gc) go build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
+	$(fast_gc) go build -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
 	ln -sf quorate bin/activemq
 
 run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
