@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
@@ -38,6 +39,10 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 // Run is like Main, but a node that it starts uses world as its environment.
 func Run(ctx context.Context, world node.World, args []string, stdout, stderr io.Writer) int {
 	surviveClosedOutput()
+	if asksForVersion(args) {
+		_, err := fmt.Fprintln(stdout, "quorate", Version)
+		return exitStatus(err, stderr)
+	}
 	root := New(world)
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -49,6 +54,17 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	err := root.ExecuteContext(context.WithValue(ctx, outputKey{}, out))
 	unprinted := out.finish(args, err)
 	return exitStatus(cmp.Or(err, unprinted), stderr)
+}
+
+// asksForVersion reports whether args has the flag --version of the root command. Cobra would print another text unless
+// it gets a template, and package text/template makes the linker keep every exported method of the program.
+func asksForVersion(args []string) bool {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.SetInterspersed(false)
+	flags.Bool("json", false, "")
+	asked := flags.BoolP("version", "v", false, "")
+	return flags.Parse(args) == nil && *asked
 }
 
 // addShellCommands adds cobra's commands for help and for completion.
@@ -150,7 +166,6 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 		Version:       Version,
 	}
 	addJSONFlag(root)
-	root.SetVersionTemplate("quorate {{.Version}}\n")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return usageError{fmt.Errorf("%w%s; see %s --help", err, explainUnknownURL(c, err), c.CommandPath())}
 	})

@@ -9,9 +9,7 @@
 package setup
 
 import (
-	"bytes"
 	"crypto/rand"
-	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,7 +19,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"text/template"
 	"time"
 
 	"software.sslmate.com/src/go-pkcs12"
@@ -119,19 +116,6 @@ func (c *Cluster) SpringSettings() []string {
 		"spring.activemq.pool.enabled=true", "spring.jms.listener.session.transacted=true"}
 }
 
-//go:embed templates
-var templates embed.FS
-
-// templateData has the values for the templates. None of them needs escaping in XML or in a property file.
-type templateData struct {
-	*Cluster
-	Connectors               []connector
-	ConsolePort              string
-	Token                    string
-	Admin, App               login
-	QuotedURLs, QuotedCAFile string // for the shell
-}
-
 type login struct{ User, Password, Hash string }
 
 func newLogin(user string) (l login, err error) {
@@ -196,8 +180,10 @@ func (c *Cluster) generate(dir string, now time.Time) (files []file, expiry time
 	if err := errors.Join(storeErr, adminErr, appErr, pathErr); err != nil {
 		return nil, expiry, err
 	}
-	data := templateData{Cluster: c, Connectors: connectors, ConsolePort: consolePort, Token: rand.Text() + rand.Text(), Admin: admin, App: app,
-		QuotedURLs: Quote(strings.Join(c.ConsoleURLs(), ",")), QuotedCAFile: Quote(caFile)}
+	values, err := c.placeholders(admin, app, caFile)
+	if err != nil {
+		return nil, expiry, err
+	}
 	files = []file{
 		{CAKeyFile, secret, ca.keyPEM},
 		{AdminFile, secret, nil},
@@ -212,22 +198,12 @@ func (c *Cluster) generate(dir string, now time.Time) (files []file, expiry time
 	}
 	for i := range files {
 		if f := &files[i]; f.data == nil {
-			if f.data, err = render(filepath.Base(f.name), &data); err != nil {
+			if f.data, err = values.fill(filepath.Base(f.name)); err != nil {
 				return nil, expiry, err
 			}
 		}
 	}
 	return files, node.cert.NotAfter, nil
-}
-
-func render(name string, data *templateData) ([]byte, error) {
-	t, err := template.ParseFS(templates, "templates/"+name+".tmpl")
-	if err != nil {
-		return nil, err
-	}
-	var b bytes.Buffer
-	err = t.Execute(&b, data)
-	return b.Bytes(), err
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:,=@+-]+$`)

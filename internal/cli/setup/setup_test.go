@@ -121,6 +121,16 @@ func TestEachSecretIsInOnePrivateFile(t *testing.T) {
 	}
 }
 
+func TestDirectoryNameIsOnlyQuoted(t *testing.T) {
+	parent := t.TempDir()
+	dir := filepath.Join(parent, "it's {{Token}} $1")
+	must(must(NewCluster("orders", "a", "")).Write(dir, time.Now()))
+	want := "QUORATE_URL_CA_FILE='" + parent + `/it'\''s {{Token}} $1/client/ca.pem'` + "\n"
+	if got := contents(dir)[AdminFile]; !strings.Contains(got, want) {
+		t.Errorf("got %s\nwant the line %s", got, want)
+	}
+}
+
 func TestFailedWriteChangesNothing(t *testing.T) {
 	for name, obstruct := range map[string]func(dir string) error{
 		"a file exists":          func(dir string) error { return os.WriteFile(filepath.Join(dir, AdminFile), []byte("mine"), 0o600) },
