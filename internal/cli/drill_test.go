@@ -57,9 +57,9 @@ func TestDrillHistory(t *testing.T) {
 // TestDrillRefuses checks that a drill does not run if it would cause an outage or is impossible,
 // and that it prints the reason.
 func TestDrillRefuses(t *testing.T) {
-	up := func(seats ...string) (ms []console.Member) {
-		for _, s := range seats {
-			ms = append(ms, console.Member{MemberName: s, Up: true})
+	up := func(names ...string) (ms []console.Member) {
+		for _, name := range names {
+			ms = append(ms, console.Member{MemberName: name, Up: true})
 		}
 		return ms
 	}

@@ -79,8 +79,8 @@ func TestArticle(t *testing.T) {
 	if cfg.BrokerName != "ganinfo_mq" || cfg.DataDir != "/opt/activemq/data" {
 		t.Errorf("broker %q, data %q", cfg.BrokerName, cfg.DataDir)
 	}
-	if seat := cfg.Store.MemberName(); seat != "10.188.102.149:/opt/activemq/data/leveldb" {
-		t.Errorf("with a dynamic port the member name is %q", seat)
+	if name := cfg.Store.MemberName(); name != "10.188.102.149:/opt/activemq/data/leveldb" {
+		t.Errorf("with a dynamic port the member name is %q", name)
 	}
 	if c := cfg.Transports; len(c) != 5 || c[0].Bind != "0.0.0.0:61613" || c[0].MaxConnections != 1000 || c[1].Scheme != "amqp" || c[2].Scheme != "mqtt" || c[3].Scheme != "tcp" || c[3].Bind != "0.0.0.0:61616" || c[4].Scheme != "ws" {
 		t.Errorf("connectors %+v", cfg.Transports)

@@ -1,13 +1,13 @@
 /* Admission: a cluster with pinned keys and without a token replaces members or grows, while some members lag and a
  * stranger can reach every node.
  *
- *     unknown ──Approve──▶ pinned ──Feed──▶ learner ──Seat──▶ member ──Seat──▶ replaced ──Drop──▶ unknown
+ *     unknown ──Approve──▶ pinned ──Feed──▶ learner ──Promote──▶ member ──Promote──▶ replaced ──Drop──▶ unknown
  *
- * Each step corresponds to a rule of the seat table (package seat):
+ * Each step corresponds to a rule of the member table (package membership):
  *
  *     Approve  the leader pins a key in one change, and signs a voucher for the key and the version of that change
  *     Feed     a node receives the leader's table with the log or a snapshot, and closes the links that it rules out
- *     Seat     a learner takes the seat of a member. With -DRESIZE, two learners take two new seats.
+ *     Promote  a learner replaces a member. With -DRESIZE, two learners become additional members.
  *     Drop     the leader removes the key of a replaced member
  *     Visit    the stranger links with an empty node, which trusts anybody
  *     Forge    the stranger gives that node a store with the cluster's ID and a table of the stranger's choice
@@ -17,7 +17,7 @@
  * cluster ID, but not the secret.
  *
  * Not modelled: the bootstrap and the hour after it, in which the first contact is trusted; tables without pins; the
- * token and certificates, which only admit more nodes that an operator has chosen; joint changes (see seats.pml).
+ * token and certificates, which only admit more nodes that an operator has chosen; joint changes (see members.pml).
  *
  * Properties: no node with the cluster's data is linked with the stranger, or with a node whose store the stranger has
  * forged. A node refuses a key after it has applied its removal. Any two current members can link, however far they
@@ -36,7 +36,7 @@ byte keys[VERSIONS] = { 0, 7, 0, 0, 0, 0, 0, 0 };
 byte added[VERSIONS];          /* the key that this change added, as a set */
 byte signer[VERSIONS];         /* the leader that signed the voucher for it */
 byte latest = 1;
-byte seats = 7;                /* the current members */
+byte members = 7;              /* the current members */
 byte replaced;
 
 /* The version of the table that each node has applied, 0: it has no data of the cluster. */
@@ -49,7 +49,7 @@ byte a, b, v, trusted;         /* used within look */
 
 #define me         _pid
 #define blank(n)   (!version[n] && !has(forged, n))
-#define learner(n) (version[n] && !has(seats | replaced, n))
+#define learner(n) (version[n] && !has(members | replaced, n))
 
 #ifdef UNCOMMITTED_TABLE
 #define own(n)     (version[n] + has(ahead, n))
@@ -94,7 +94,7 @@ inline look() {
 				assert(!has(trusted, STRANGER) && !has(visited, a));
 				assert(!(has(forged, b) && has(trusted, b) && proves(b)));
 				assert(!(has(replaced, b) && version[a] == latest && !has(keys[latest], b) && has(trusted, b)));
-				assert(!(has(seats, a) && has(seats, b)) || has(trusted, b))
+				assert(!(has(members, a) && has(members, b)) || has(trusted, b))
 			:: else
 			fi
 		}
@@ -103,8 +103,8 @@ inline look() {
 }
 
 /* A change commits only if a majority has the table before it. */
-#define uptodate(n) (has(seats, n) && version[n] == latest)
-#define leads       (uptodate(me) && 2 * (uptodate(0) + uptodate(1) + uptodate(2) + uptodate(3) + uptodate(4)) > count(seats))
+#define uptodate(n) (has(members, n) && version[n] == latest)
+#define leads       (uptodate(me) && 2 * (uptodate(0) + uptodate(1) + uptodate(2) + uptodate(3) + uptodate(4)) > count(members))
 
 inline change(pins) {
 	keys[latest + 1] = pins;
@@ -121,17 +121,17 @@ inline approve(n) {
 	look()
 }
 
-inline seat(new, old) {
+inline promote(new, old) {
 	change(keys[latest]);
-	seats = (seats | (new)) & ~(old);
+	members = (members | (new)) & ~(old);
 	replaced = replaced | (old);
-	printf("%d changes the members to the set %d in version %d\n", me, seats, latest);
+	printf("%d changes the members to the set %d in version %d\n", me, members, latest);
 	look()
 }
 
 /* Node 3 replaces node 0. Node 4 then replaces node 1 or node 3. */
 #define unknown(n)    (!has(keys[latest] | replaced, n))
-#define takes(n, old) (leads && learner(n) && has(seats, old) && me != old)
+#define takes(n, old) (leads && learner(n) && has(members, old) && me != old)
 
 active [N] proctype node() {
 end:
@@ -139,11 +139,11 @@ end:
 	:: d_step { leads && unknown(3) -> approve(3) }
 	:: d_step { leads && unknown(4) && !unknown(3) -> approve(4) }
 #ifdef RESIZE
-	:: d_step { leads && learner(3) && learner(4) -> seat(only(3) | only(4), 0) }
+	:: d_step { leads && learner(3) && learner(4) -> promote(only(3) | only(4), 0) }
 #else
-	:: d_step { takes(3, 0) -> seat(only(3), only(0)) }
-	:: d_step { takes(4, 1) && replaced -> seat(only(4), only(1)) }
-	:: d_step { takes(4, 3) -> seat(only(4), only(3)) }
+	:: d_step { takes(3, 0) -> promote(only(3), only(0)) }
+	:: d_step { takes(4, 1) && replaced -> promote(only(4), only(1)) }
+	:: d_step { takes(4, 3) -> promote(only(4), only(3)) }
 #endif
 	:: d_step { leads && (keys[latest] & replaced) -> change(keys[latest] & ~replaced); printf("%d drops keys in version %d\n", me, latest); look() }
 	:: d_step { version[me] < latest && has(keys[latest], me) && proves(me) -> version[me] = latest; ahead = ahead & ~only(me);

@@ -8,11 +8,11 @@
  * Each step corresponds to code:
  *
  *     Show, Hide  the other nodes' view of a node: zookeeper Driver.register; replica handler.Up, Down and reports
- *     Look        seat.Found with the driver's input
+ *     Look        membership.Found with the driver's input
  *     Claim       zookeeper Driver.claim, or replica Node.FoundAll
  *     Take        loop.bootstrap
  *     Drag        the snapshot that a leader sends to a node in its membership table
- *     Admit       seat.Decide, with adding the learner and promoting it as one step
+ *     Admit       membership.Decide, with adding the learner and promoting it as one step
  *     Renew       zookeeper Driver.createRecord on a member, or on an empty node that has seen the record
  *
  * By default, ZooKeeper's record decides. With -DPEERS, the list of peers decides.
@@ -53,7 +53,7 @@ byte rest[N];                  /* the cluster whose state an orphan keeps */
 byte shown[N], shownId[N];     /* the state that others see, and the identity if the node has no cluster */
 bool planned[N];               /* Look has found a table that is not claimed yet: */
 byte plan[9];                  /* by bootstrapping node and position, the identity, 0: vacant */
-byte seat[9];                  /* by cluster and position, the member's identity; row 0 is not used */
+byte member[9];                /* by cluster and position, the member's identity; row 0 is not used */
 bool known[CLUSTERS + 1];      /* a node has stored the table, so it may be sent to others */
 bool formed[CLUSTERS + 1];     /* a majority has joined, so the cluster may have confirmed entries */
 byte lost[CLUSTERS + 1];       /* members that lost their disk and are not replaced yet */
@@ -123,7 +123,7 @@ inline join(p, c) {
 
 inline found() {
 	clusters++;
-	for (k : 0 .. N - 1) { cell(seat, clusters, k) = cell(plan, me, k) }
+	for (k : 0 .. N - 1) { cell(member, clusters, k) = cell(plan, me, k) }
 	forget()
 }
 
@@ -180,7 +180,7 @@ active [N] proctype node() {
 		:: else -> forget()
 #endif
 		fi }
-	:: d_step { empty(me) && record && cell(seat, record, me) == id[me] -> printf("%d takes the record\n", me); join(me, record) }
+	:: d_step { empty(me) && record && cell(member, record, me) == id[me] -> printf("%d takes the record\n", me); join(me, record) }
 	:: d_step { home[me] && !record -> printf("%d renews the record\n", me); record = home[me] }
 #ifdef DELETED
 #ifndef RECORD_FORGOTTEN
@@ -192,15 +192,15 @@ active [N] proctype node() {
 #endif
 #endif
 	/* Take and Drag: a leader does not check whether a voter is empty */
-	:: d_step { !home[me] && known[1] && cell(seat, 1, me) == id[me] -> printf("%d is sent cluster 1\n", me); join(me, 1) }
-	:: d_step { !home[me] && known[2] && cell(seat, 2, me) == id[me] -> printf("%d is sent cluster 2\n", me); join(me, 2) }
+	:: d_step { !home[me] && known[1] && cell(member, 1, me) == id[me] -> printf("%d is sent cluster 1\n", me); join(me, 1) }
+	:: d_step { !home[me] && known[2] && cell(member, 2, me) == id[me] -> printf("%d is sent cluster 2\n", me); join(me, 2) }
 	/* Admit */
-	:: d_step { !home[me] && disks(1) > 1 && cell(seat, 1, me) != id[me] -> printf("%d takes its seat in cluster 1\n", me);
+	:: d_step { !home[me] && disks(1) > 1 && cell(member, 1, me) != id[me] -> printf("%d becomes a member of cluster 1\n", me);
 		if :: lost[1] -> lost[1]-- :: else fi;
-		cell(seat, 1, me) = id[me]; join(me, 1) }
-	:: d_step { !home[me] && disks(2) > 1 && cell(seat, 2, me) != id[me] -> printf("%d takes its seat in cluster 2\n", me);
+		cell(member, 1, me) = id[me]; join(me, 1) }
+	:: d_step { !home[me] && disks(2) > 1 && cell(member, 2, me) != id[me] -> printf("%d becomes a member of cluster 2\n", me);
 		if :: lost[2] -> lost[2]-- :: else fi;
-		cell(seat, 2, me) = id[me]; join(me, 2) }
+		cell(member, 2, me) = id[me]; join(me, 2) }
 	:: d_step { me == 0 && !calm -> printf("no more faults\n"); calm = true }
 	:: calm && one -> break
 	:: calm && forgot && (disks(1) > 1 || disks(2) > 1) -> break   /* an operator must handle the remaining node */

@@ -8,17 +8,17 @@
  *
  *     Show, Hide   the other nodes' view of a node: replica handler.Up and Down
  *     Approve      an operator pins the keys of the other nodes on a standalone node; the token has the same effect
- *     Begin        seat.Decide on the only member, which adds its first learner. With ZooKeeper, the driver has
+ *     Begin        membership.Decide on the only member, which adds its first learner. With ZooKeeper, the driver has
  *                  already claimed the record (zookeeper Driver.createRecord).
  *     Take         a learner installs a snapshot
- *     Found, Join  seat.Found and loop.bootstrap; found.pml models them in full
+ *     Found, Join  membership.Found and loop.bootstrap; found.pml models them in full
  *     Wipe         the action that the log asks of an operator, after each node has logged why it does not serve
  *
  * By default, ZooKeeper's record decides. With -DPEERS, the list of peers decides.
  *
  * A node takes no step while it is down, and the others' view of it may be arbitrarily stale. Each node starts with or
  * without its own store. A stranger may answer as an empty node in the place of a node that is not visible. Not modelled:
- * lost disks (see found.pml and seats.pml), raft's joint change that makes the learners voters, and a stranger in a
+ * lost disks (see found.pml and members.pml), raft's joint change that makes the learners voters, and a stranger in a
  * bootstrap, which trusts the first contact.
  *
  * Properties: two histories are never served. When no step is possible any more, there is one cluster.

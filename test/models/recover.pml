@@ -9,7 +9,7 @@
  *     Begin    loop.serveAlone
  *     Heed     Node.Fence, whose result is durable
  *     Elect    two former members elect a leader, unless they see the successor (loop.seekingSuccessor)
- *     Pose     a stranger claims to be a successor or a former member, but cannot prove the secret in the seat table
+ *     Pose     a stranger claims to be a successor or a former member, but cannot prove the secret in the member table
  *
  * The operator may be mistaken: the former cluster may still be serving when the store is chosen.
  *

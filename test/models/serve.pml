@@ -14,7 +14,7 @@
  *     Crash    a power cut, which loses all unflushed entries
  *     Deliver  dispatch under a lease, that is, while no node has been elected in a later term (lease.pml)
  *
- * Not modelled: membership changes (seats.pml), the timing of elections (elect.pml; here any node may campaign at any
+ * Not modelled: membership changes (members.pml), the timing of elections (elect.pml; here any node may campaign at any
  * time), messages in flight (a log is sent whole, and a late message is equivalent to an earlier or a lost one), and
  * raft's empty entry before the term record. All uncommitted proposals count as one entry. Terms and log are bounded.
  *

@@ -39,7 +39,7 @@ func openPathIsClosed(t *testing.T, e testEnsemble) {
 func openRecordIsClosed(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
-	data, err := encodeRecord(threeSeats())
+	data, err := encodeRecord(threeMembers())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	if _, err := c.Create(e.path+"/"+recordName("ganinfo_mq"), data, 0, zk.WorldACL(zk.PermAll)); err != nil {
 		t.Fatal(err)
 	}
-	own := threeSeats()
+	own := threeMembers()
 	g := start(t, e, 1, nil)
 	g.r.set(func(st *replica.Status) { st.Founded, st.Empty, st.Table, st.Role = true, false, own, replica.Follower })
 	await(t, "the log line", waitTimeout, func() bool { return g.log.count("belongs to another cluster") == 1 })
@@ -142,7 +142,7 @@ func TestAddressBook(t *testing.T) {
 	table := &membership.Table{Members: []membership.Member{
 		{Name: "a", ID: 1, Address: "self:1"}, {Name: "b", ID: 2, Address: "b:1"}, {Name: "c", ID: 3, Vacant: true, Address: "none:1"},
 	}}
-	b.addSeats(table, 1)
+	b.addMembers(table, 1)
 	r := &roster{members: []Member{{Node: "0000000000000002", Link: "b:2"}, {Node: "0000000000000003", Link: "c:1"}}}
 	if !b.update(r, 1, "self:1") {
 		t.Error("no change")

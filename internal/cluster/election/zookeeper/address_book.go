@@ -31,8 +31,8 @@ func newAddressBook(addresses []string, limit int) addressBook {
 	return b
 }
 
-// addSeats adds the addresses from the membership table for nodes that are not in the book yet.
-func (b *addressBook) addSeats(t *membership.Table, self replica.ID) {
+// addMembers adds the addresses from the membership table for nodes that are not in the book yet.
+func (b *addressBook) addMembers(t *membership.Table, self replica.ID) {
 	if t == nil {
 		return
 	}

@@ -182,7 +182,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	d.mu.lastRefresh = link.Now()
 	d.mu.Unlock()
 	st := d.cfg.Replica.Status()
-	d.book.addSeats(st.Table, st.ID)
+	d.book.addMembers(st.Table, st.ID)
 	if known := d.book.list(); len(known) > 0 {
 		d.cfg.Replica.SetAddresses(known)
 	}

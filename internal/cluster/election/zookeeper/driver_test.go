@@ -225,7 +225,7 @@ func start(t *testing.T, e testEnsemble, id replica.ID, change func(*Config)) *t
 	g := &testNode{r: newFakeReplica(id), log: &logBuffer{}}
 	c := Config{
 		Replica: g.r, Addresses: e.Addrs(), Path: e.path, SessionTimeout: 2 * time.Second,
-		BrokerName: "ganinfo_mq", Weight: 1, Replicas: 3, MemberName: "seat-" + election.NodeText(id)[15:],
+		BrokerName: "ganinfo_mq", Weight: 1, Replicas: 3, MemberName: "member-" + election.NodeText(id)[15:],
 		Logger: slog.New(slog.NewTextHandler(g.log, nil)),
 	}
 	if change != nil {

@@ -51,7 +51,7 @@ func bootstrapRace(t *testing.T, e testEnsemble) {
 	})
 }
 
-func threeSeats() *membership.Table {
+func threeMembers() *membership.Table {
 	return &membership.Table{Cluster: [16]byte{2}, Replicas: 3, Version: 1, Members: []membership.Member{
 		{Name: "a", ID: 1, Address: "10.0.0.1:1"}, {Name: "b", ID: 2, Address: "10.0.0.2:1"}, {Name: "c", ID: 3, Vacant: true},
 	}}
@@ -129,7 +129,7 @@ func gateAndMembers(t *testing.T, e testEnsemble) {
 	await(t, "one member is left", beforeExpiry, func() bool { return len(g[2].Members()) == 1 })
 	await(t, "the gate is closed", waitTimeout, func() bool { reason := g[2].Gate().BlockReason; return reason != "" })
 	reason, noQuorum := g[2].Gate().BlockReason, g[2].Gate().NoQuorum
-	if !noQuorum || !strings.Contains(reason, "; missing: ") || !strings.Contains(reason, "seat-1") || !strings.Contains(reason, "seat-2") {
+	if !noQuorum || !strings.Contains(reason, "; missing: ") || !strings.Contains(reason, "member-1") || !strings.Contains(reason, "member-2") {
 		t.Errorf("gate reason %q", reason)
 	}
 	if !g[2].Unregistered(1) || g[2].Unregistered(3) {
@@ -308,7 +308,7 @@ func unreadablePath(t *testing.T, e testEnsemble) {
 	connect(a.r, b.r)
 	for _, g := range []*testNode{a, b} {
 		g.r.set(func(st *replica.Status) {
-			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeSeats()
+			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeMembers()
 		})
 	}
 	if b.Gate().BlockReason == "" {
@@ -336,7 +336,7 @@ func pathIsDeleted(t *testing.T, e testEnsemble) {
 func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 	var kept []string
 	g := startCluster(t, e, func(c *Config) {
-		if c.MemberName == "seat-1" {
+		if c.MemberName == "member-1" {
 			c.SaveAddresses = func(a []string) error { kept = a; return nil }
 		}
 	})
@@ -364,7 +364,7 @@ func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, func(c *Config) {
 		c.Replica.(*fakeReplica).set(func(st *replica.Status) {
-			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeSeats()
+			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeMembers()
 		})
 	})
 	c := observer(t, e)
@@ -390,7 +390,7 @@ func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
-	data, err := encodeRecord(threeSeats())
+	data, err := encodeRecord(threeMembers())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ func TestSecurePort(t *testing.T) {
 			await(t, c.want, waitTimeout, func() bool { return strings.Contains(g.Trouble(), c.want) })
 			connect(g.r, newFakeReplica(2))
 			g.r.set(func(st *replica.Status) {
-				st.Founded, st.Empty, st.Role, st.Table, st.Term = true, false, replica.Follower, threeSeats(), 1
+				st.Founded, st.Empty, st.Role, st.Table, st.Term = true, false, replica.Follower, threeMembers(), 1
 			})
 			await(t, "the node starts an election", waitTimeout, func() bool { n, _, _ := g.r.calls(); return n > 0 })
 		})

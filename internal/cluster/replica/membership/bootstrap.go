@@ -36,7 +36,7 @@ type Founding struct {
 	Cluster  [16]byte      // random ID for the new cluster
 	Secret   [32]byte      // random secret for the new cluster; zero if the table will be published
 	Now      time.Time
-	Vacant   func() uint64 // returns random IDs for vacant seats
+	Vacant   func() uint64 // returns random IDs for vacant members
 }
 
 // Patience is how long a bootstrap waits for the remaining nodes once a quorum is up.
@@ -76,15 +76,15 @@ func Found(f Founding) (*Table, string) {
 }
 
 func distinct(all []Participant) string {
-	seats, ids := map[string]bool{}, map[uint64]bool{}
+	names, ids := map[string]bool{}, map[uint64]bool{}
 	for _, p := range all {
-		if seats[p.MemberName] {
+		if names[p.MemberName] {
 			return fmt.Sprintf("two nodes are named %s: give each node a different name", p.MemberName)
 		}
 		if ids[p.ID] {
 			return fmt.Sprintf("%s has the same identity as another node: its store directory was copied", p.MemberName)
 		}
-		seats[p.MemberName], ids[p.ID] = true, true
+		names[p.MemberName], ids[p.ID] = true, true
 	}
 	return ""
 }
@@ -141,7 +141,7 @@ func bootstrapQuorum(f Founding, all []Participant) (*Table, string) {
 
 func quorum(replicas int) int { return replicas/2 + 1 }
 
-// newTable gives each of members a seat. The remaining seats are vacant. They take their names from
+// newTable lists the founders, and fills the table with vacant members. Those take their names from
 // missing, and then vacant-1, vacant-2 and so on.
 func newTable(f Founding, members []Participant, missing []string) *Table {
 	t := &Table{Cluster: f.Cluster, Replicas: f.Replicas, Version: 1, Trust: foundersTrust(f, members)}

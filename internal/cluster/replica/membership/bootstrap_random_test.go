@@ -103,7 +103,7 @@ func (s *site) check(t *testing.T, i int, tb *Table, f Founding) {
 		}
 	}
 	if held < quorum(tb.Replicas) || s.names != nil && held != tb.Replicas || tb.Member(f.Self.ID) == nil {
-		t.Fatalf("%d of %d seats are held: %+v", held, tb.Replicas, tb)
+		t.Fatalf("%d of %d members have a node: %+v", held, tb.Replicas, tb)
 	}
 	if s.hosts[i].founded() {
 		t.Fatalf("%s bootstraps although it has a store", f.Self.MemberName)

@@ -16,7 +16,7 @@ type View struct {
 	Peers    []Peer                        // all other connected nodes
 	Replicas int                           // the leader's configured number of voters; 0 keeps the current number
 	Names    []string                      // names of all members, if the configuration lists them
-	Learners []uint64                      // non-voting members; those that no seat refers to are newcomers
+	Learners []uint64                      // non-voting nodes; those that replace no member are newcomers
 	Hold     string                        // why a single-voter cluster must not start to grow; empty if it may
 	Chosen   bool                          // an operator chose the only voter's store as the cluster's data
 	Gone     func(id uint64) time.Duration // how long a node has been disconnected; 0 if it is connected
@@ -48,13 +48,13 @@ type Kind uint8
 
 // The kinds of Action.
 //
-// AddLearner and DropLearner change the Learner of one seat. Swap is the joint change that promotes
-// that learner and removes the old member. AddNewcomer and DropNewcomer change the learners for
-// seats that do not exist yet. Resize is the joint change that adds or removes seats. Rename
+// AddLearner and DropLearner change the Learner of one member. Swap is the joint change that promotes
+// that learner and removes the old member. AddNewcomer and DropNewcomer change the learners that
+// will become additional members. Resize is the joint change that adds or removes members. Rename
 // records a member's new name or address. Repin changes the keys that the cluster admits.
 //
 // Refuse and Wait change nothing. They explain to an operator why a node is not added, and why the
-// number of seats differs from the configuration.
+// number of members differs from the configuration.
 const (
 	None Kind = iota
 	AddLearner
@@ -77,10 +77,10 @@ func (k Kind) String() string {
 // An Action is the next membership change to propose.
 type Action struct {
 	Kind       Kind
-	MemberName string   // the seat's name in the table
+	MemberName string   // the member's name in the table
 	Peer       Peer     // the node that is added, promoted or refused
 	Old        uint64   // the node that Swap, DropLearner or DropNewcomer removes
-	Members    []Member // all seats after a Resize or Rename
+	Members    []Member // all members after a Resize or Rename
 	Trust      Trust    // after a Repin, without the new vouchers
 	Held       bool     // with Wait: only View.Hold prevents the change
 	Why        string
@@ -90,8 +90,8 @@ type Action struct {
 const learnerTimeout = time.Minute
 
 // Decide returns the next membership change, one small step at a time. The number of voters always
-// equals the number of seats, and a connected member never loses its seat. A learner for one seat
-// does not block changes to other seats.
+// equals the number of members, and a connected member is never replaced. A learner for one member
+// does not block changes to other members.
 func Decide(t *Table, v View) Action {
 	if v.Changing || t == nil {
 		return Action{}
@@ -110,7 +110,7 @@ func Decide(t *Table, v View) Action {
 		return a
 	}
 	var refused Action
-	for _, p := range v.unseated(t) {
+	for _, p := range v.outsiders(t) {
 		a := admit(t, p, v)
 		if a.Kind == AddLearner {
 			return a
@@ -125,10 +125,10 @@ func Decide(t *Table, v View) Action {
 	return refused
 }
 
-// Refusals returns a Refuse action for each connected node that gets no seat.
+// Refusals returns a Refuse action for each connected node that cannot become a member.
 func Refusals(t *Table, v View) []Action {
 	var all []Action
-	for _, p := range v.unseated(t) {
+	for _, p := range v.outsiders(t) {
 		a := admit(t, p, v)
 		if a.Kind == None && (!p.Empty || p.Member) { // the cluster is growing, but this node does not qualify
 			a = Action{Kind: Refuse, Peer: p, Why: "the node already has a store, and only empty nodes can be added: stop it, move its store directory away, and start it again"}
@@ -140,8 +140,8 @@ func Refusals(t *Table, v View) []Action {
 	return all
 }
 
-// unseated returns the connected nodes that are neither voters nor learners.
-func (v *View) unseated(t *Table) []Peer {
+// outsiders returns the connected nodes that are neither voters nor learners.
+func (v *View) outsiders(t *Table) []Peer {
 	peers := slices.DeleteFunc(slices.Clone(v.Peers), func(p Peer) bool {
 		return t.Member(p.ID) != nil || slices.Contains(v.Learners, p.ID)
 	})
@@ -149,7 +149,7 @@ func (v *View) unseated(t *Table) []Peer {
 	return peers
 }
 
-// advanceLearner returns the next step for a seat that has a learner.
+// advanceLearner returns the next step for a member that has a learner.
 func advanceLearner(t *Table, s *Member, v View) Action {
 	i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.ID == s.Learner })
 	if !s.Vacant && v.Gone(s.ID) == 0 {
@@ -163,17 +163,17 @@ func advanceLearner(t *Table, s *Member, v View) Action {
 	}
 	if p := v.Peers[i]; p.CaughtUp {
 		if other := t.Named(p.MemberName); other != nil || p.MemberName == "" {
-			p.MemberName = s.Name // the node has no name, or a seat already has that name
+			p.MemberName = s.Name // the node has no name, or a member already has that name
 		}
 		return Action{Kind: Swap, MemberName: s.Name, Peer: p, Old: s.ID, Why: "the learner has caught up"}
 	}
 	return Action{}
 }
 
-// admit finds a seat for a node that is not a member.
+// admit decides which member, if any, a node from outside the table replaces.
 func admit(t *Table, p Peer, v View) Action {
-	refuse := func(seat, format string, args ...any) Action {
-		return Action{Kind: Refuse, MemberName: seat, Peer: p, Why: fmt.Sprintf(format, args...)}
+	refuse := func(member, format string, args ...any) Action {
+		return Action{Kind: Refuse, MemberName: member, Peer: p, Why: fmt.Sprintf(format, args...)}
 	}
 	want := cmp.Or(v.Replicas, t.Replicas)
 	if p.Replicas != 0 && p.Replicas != want {
@@ -181,7 +181,7 @@ func admit(t *Table, p Peer, v View) Action {
 	}
 	s := t.Named(p.MemberName)
 	if s == nil && want > t.Replicas {
-		return Action{} // resize will add a seat for the node
+		return Action{} // resize will add the node as a further member
 	}
 	if s == nil {
 		return placeSpare(t, p, v, refuse)
@@ -199,8 +199,8 @@ func take(s *Member, p Peer, reason string) Action {
 	return Action{Kind: AddLearner, MemberName: s.Name, Peer: p, Old: s.ID, Why: reason}
 }
 
-// placeSpare finds a seat for a spare node, whose name matches no seat.
-func placeSpare(t *Table, p Peer, v View, refuse func(seat, format string, args ...any) Action) Action {
+// placeSpare finds a member that a spare node may replace. No member has the name of such a node.
+func placeSpare(t *Table, p Peer, v View, refuse func(member, format string, args ...any) Action) Action {
 	var longest *Member
 	for i := range t.Members {
 		s := &t.Members[i]

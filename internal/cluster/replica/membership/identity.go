@@ -62,7 +62,7 @@ func NewID() uint64 {
 }
 
 // The identity file contains: magic (4 bytes), version 2 (1), cluster ID (16), node ID and
-// incarnation as uvarints, the seat name with a uvarint length, the earlier incarnations as
+// incarnation as uvarints, the member name with a uvarint length, the earlier incarnations as
 // uvarints, and a little-endian CRC-32C of the preceding bytes (4). Version 1 does not list the
 // earlier incarnations, which increased by one.
 const (
@@ -136,7 +136,7 @@ func (i Identity) encode() []byte {
 
 // Save atomically and durably replaces the identity file in dir.
 func (i Identity) Save(fs vfs.FS, dir string) error {
-	if err := disk.ReplaceFile(fs, dir, identityFile, i.encode(), vfs.DiskWriteCategory("seat")); err != nil {
+	if err := disk.ReplaceFile(fs, dir, identityFile, i.encode(), vfs.DiskWriteCategory("membership")); err != nil {
 		return fmt.Errorf("write %s: %w", fs.PathJoin(dir, identityFile), err)
 	}
 	return nil

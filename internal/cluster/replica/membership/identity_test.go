@@ -71,7 +71,7 @@ func TestDamagedIdentity(t *testing.T) {
 func TestCheck(t *testing.T) {
 	for name, damage := range map[string]func(*Table){
 		"no cluster":       func(t *Table) { t.Cluster = [16]byte{} },
-		"seat missing":     func(t *Table) { t.Members = t.Members[:2] },
+		"member missing":   func(t *Table) { t.Members = t.Members[:2] },
 		"no identity":      func(t *Table) { t.Members[0].ID = 0 },
 		"identity twice":   func(t *Table) { t.Members[0].ID = 2 },
 		"no name":          func(t *Table) { t.Members[0].Name = "" },

@@ -82,7 +82,7 @@ func applyApprovals(next *Trust, _ *Table, v *View) string {
 	return strings.Join(changes, ", ")
 }
 
-// admitClaimant approves the first node that would fill a seat which the bootstrap has left vacant.
+// admitClaimant approves the first node that would join as a member that the bootstrap has left vacant.
 func admitClaimant(next *Trust, t *Table, v *View) string {
 	if !next.Open(v.Now) {
 		return ""

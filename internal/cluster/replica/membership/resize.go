@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// resize returns the next step toward the number of seats that the leader is configured for.
+// resize returns the next step toward the number of members that the leader is configured for.
 //
-// A cluster grows by adding newcomers, which are learners without a seat. When all of them have
+// A cluster grows by adding newcomers, which are learners that replace no member. When all of them have
 // caught up, one joint change makes them voters. Confirmed messages are therefore always on a
 // majority of the current voters.
 func resize(t *Table, v View) Action {
@@ -46,7 +46,7 @@ func grow(t *Table, v View, newcomers []uint64) Action {
 	case len(next) > 0 && (len(newcomers) < missing || lost >= 0):
 		return Action{Kind: AddNewcomer, Peer: next[0], Why: fmt.Sprintf("the cluster is growing from %d to %d nodes", t.Replicas, v.Replicas)}
 	}
-	seats := slices.Clone(t.Members)
+	members := slices.Clone(t.Members)
 	var names []string
 	for _, p := range v.byName() {
 		if !slices.Contains(newcomers, p.ID) {
@@ -54,11 +54,11 @@ func grow(t *Table, v View, newcomers []uint64) Action {
 		}
 		names = append(names, p.MemberName)
 		if p.CaughtUp {
-			seats = append(seats, Member{Name: p.MemberName, ID: p.ID, Address: p.Address, Incarnation: p.Incarnation})
+			members = append(members, Member{Name: p.MemberName, ID: p.ID, Address: p.Address, Incarnation: p.Incarnation})
 		}
 	}
-	if len(seats) == v.Replicas {
-		return Action{Kind: Resize, Members: seats, Why: fmt.Sprintf("all %d nodes have caught up", v.Replicas)}
+	if len(members) == v.Replicas {
+		return Action{Kind: Resize, Members: members, Why: fmt.Sprintf("all %d nodes have caught up", v.Replicas)}
 	}
 	reason := fmt.Sprintf("the cluster will grow from %d to %d nodes when all have caught up; ", t.Replicas, v.Replicas)
 	if len(names) > 0 {
@@ -95,7 +95,7 @@ func checkFirstGrowth(v View, next []Peer, missing int) Action {
 	return Action{Kind: Wait, Why: "nodes that are down or have their own store: " + strings.Join(names, ", ")}
 }
 
-// candidates returns the connected nodes that qualify for a new seat, sorted by name.
+// candidates returns the connected nodes that qualify as additional members, sorted by name.
 func (v *View) candidates(t *Table, newcomers []uint64) []Peer {
 	var out []Peer
 	taken := map[string]bool{v.Self.MemberName: true}
@@ -128,7 +128,7 @@ func (v *View) unlisted(name string) bool {
 	return v.Names != nil && !slices.ContainsFunc(v.Names, func(n string) bool { return strings.EqualFold(n, name) })
 }
 
-// shrink removes the seats of stopped nodes, once all remaining nodes are connected and configured
+// shrink removes the members that are stopped, once all remaining nodes are connected and configured
 // for the smaller size.
 func shrink(t *Table, v View) Action {
 	var stay []Member
@@ -169,25 +169,25 @@ func (v *View) holder(id uint64) (Peer, bool) {
 	return v.Peers[i], true
 }
 
-// rename updates the seats of members that report a new name or address, for example after a
-// configuration change. The name matters because a replacement node finds its seat by name. A seat
-// is not renamed if another seat would then have the same name.
+// rename updates the table for members that report a new name or address, for example after a
+// configuration change. The name matters because a new node replaces the member of the same name. A member
+// is not renamed if another member would then have the same name.
 func rename(t *Table, v View) Action {
-	seats, keeps := slices.Clone(t.Members), map[string]int{}
-	for i := range seats {
-		if p, linked := v.holder(seats[i].ID); linked && p.MemberName != "" {
-			seats[i].Name, seats[i].Address = p.MemberName, cmp.Or(p.Address, seats[i].Address)
+	members, keeps := slices.Clone(t.Members), map[string]int{}
+	for i := range members {
+		if p, linked := v.holder(members[i].ID); linked && p.MemberName != "" {
+			members[i].Name, members[i].Address = p.MemberName, cmp.Or(p.Address, members[i].Address)
 		}
 	}
 	for {
 		clear(keeps)
-		for _, s := range seats {
+		for _, s := range members {
 			keeps[s.Name]++
 		}
 		undone := false
-		for i, s := range seats {
+		for i, s := range members {
 			if keeps[s.Name] > 1 && s.Name != t.Members[i].Name {
-				seats[i], undone = t.Members[i], true
+				members[i], undone = t.Members[i], true
 			}
 		}
 		if !undone {
@@ -196,7 +196,7 @@ func rename(t *Table, v View) Action {
 	}
 	var changes []string
 	var id uint64
-	for i, s := range seats {
+	for i, s := range members {
 		if s != t.Members[i] {
 			id = s.ID
 			changes = append(changes, fmt.Sprintf("%s at %s", s.Name, s.Address))
@@ -205,5 +205,5 @@ func rename(t *Table, v View) Action {
 	if len(changes) == 0 {
 		return Action{}
 	}
-	return Action{Kind: Rename, Old: id, Members: seats, Why: "members are now " + strings.Join(changes, ", ")}
+	return Action{Kind: Rename, Old: id, Members: members, Why: "members are now " + strings.Join(changes, ", ")}
 }

@@ -10,15 +10,15 @@ import (
 )
 
 // TestScenarios runs the files in testdata. A file starts with "found" or with "table replicas=N".
-// The latter creates the seats h1:1, h2:1 … with the connected members 1, 2 …. The commands
+// The latter creates the members h1:1, h2:1 … with the connected nodes 1, 2 …. The commands
 // are:
 //
-//	up id=N seat=NAME [replicas=N] [store]  a node connects
+//	up id=N name=NAME [replicas=N] [store]  a node connects
 //	down id=N [for=DURATION]                a node has been down for this long
 //	caughtup id=N                           a node has caught up
 //	surplus after=DURATION                  sets View.Surplus
-//	order seat=NAME                         an operator releases a seat
-//	vacate seat=NAME                        makes a seat vacant
+//	order name=NAME                         an operator orders the replacement of a member
+//	vacate name=NAME                        makes a member vacant
 //	configure replicas=N [list=(a,b,c)]     configures the connected nodes; the first member leads
 //	hold: TEXT                              sets View.Hold; empty lets the cluster grow
 //	decide                                  prints and performs the next action, and prints the table
@@ -47,7 +47,7 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	var name, span string
 	var replicas int
 	d.MaybeScanArgs(t, "id", &id)
-	d.MaybeScanArgs(t, "seat", &name)
+	d.MaybeScanArgs(t, "name", &name)
 	d.MaybeScanArgs(t, "replicas", &replicas)
 	if !d.MaybeScanArgs(t, "for", &span) {
 		d.MaybeScanArgs(t, "after", &span)
@@ -121,7 +121,7 @@ func (s *scenario) decide(t *testing.T) string {
 	}
 	out := a.Kind.String()
 	if a.Kind != None {
-		out += fmt.Sprintf(" seat=%q id=%d old=%d: %s", a.MemberName, a.Peer.ID, a.Old, a.Why)
+		out += fmt.Sprintf(" name=%q id=%d old=%d: %s", a.MemberName, a.Peer.ID, a.Old, a.Why)
 	}
 	if a.Kind == None || a.Kind == Refuse || a.Kind == Wait {
 		return out + "\n"

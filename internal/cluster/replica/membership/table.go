@@ -1,11 +1,11 @@
 // Package membership decides cluster membership. Bootstrap, replacement and resizing are pure functions
 // of a node's view [M6]. The package also stores the identity of a node's directory [S8].
 //
-// A seat is a named voter position, and a cluster always has exactly one voter per seat. The name
-// comes from the node's configuration: an entry in the list of peers, or a host and port. The
-// member that holds the seat is identified by an ID that is created with its store directory. A
-// node that returns under the same name with an empty directory is a new member. It catches up as a
-// learner, and only then takes over the seat in one joint change.
+// A cluster always has exactly one voter per member. The member name comes from the node's
+// configuration: an entry in the list of peers, or a host and port. The node that votes under that
+// name is identified by an ID that is created with its store directory. A node that returns under
+// the same name with an empty directory therefore has a new ID. It catches up as a learner, and only
+// then replaces the old voter in one joint change.
 package membership
 
 import (
@@ -28,17 +28,17 @@ type Table struct {
 	Trust    *Trust   // nil if the cluster admits every node; see upgrade.go
 }
 
-// A Member is one voter position, called a seat, and the node that holds it.
+// A Member is a member name and the node that votes under it.
 type Member struct {
 	Name        string
 	ID          uint64 // the member's node ID
-	Vacant      bool   // no node took the seat at bootstrap; ID is a placeholder that never responds
-	Address     string // the member's replication address when it took the seat or was last renamed
-	Incarnation uint64 // the member's incarnation when it took the seat
-	Learner     uint64 // ID of the learner that is catching up to take this seat; 0 if none
+	Vacant      bool   // no node has joined as this member yet; ID is a placeholder that never responds
+	Address     string // the member's replication address when it joined or was last renamed
+	Incarnation uint64 // the member's incarnation when it joined
+	Learner     uint64 // ID of the learner that is catching up to replace this member; 0 if none
 }
 
-// Member returns the seat whose member or learner has the given ID, or nil.
+// Member returns the member whose voter or learner has the given ID, or nil.
 func (t *Table) Member(id uint64) *Member {
 	for i := range t.Members {
 		if s := &t.Members[i]; s.ID == id || s.Learner == id {
@@ -48,7 +48,7 @@ func (t *Table) Member(id uint64) *Member {
 	return nil
 }
 
-// Named returns the seat with the given name, or nil. It prefers an exact match and otherwise
+// Named returns the member with the given name, or nil. It prefers an exact match and otherwise
 // ignores case, as host names do.
 func (t *Table) Named(name string) *Member {
 	for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
@@ -70,7 +70,7 @@ func (t *Table) names() []string {
 }
 
 // An encoded table contains: magic (4 bytes), format version (1), cluster ID (16), table version,
-// replicas and number of seats. For each seat follow name, ID, flags (bit 0: vacant), address,
+// replicas and number of members. For each member follow name, ID, flags (bit 0: vacant), address,
 // incarnation and learner. Version 2 continues with the Trust. The table ends with a little-endian
 // CRC-32C of the preceding bytes (4). Numbers are uvarints, and strings have a uvarint length.
 const (
@@ -118,7 +118,7 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// Check returns an error unless the table is valid. A valid table has a cluster ID, one seat per
+// Check returns an error unless the table is valid. A valid table has a cluster ID, one member per
 // replica, and unique IDs and names.
 func (t *Table) Check() error {
 	switch {
@@ -160,12 +160,12 @@ func Decode(b []byte) (*Table, error) {
 	t := &Table{Cluster: [16]byte(body[5:21])}
 	r := varint.Reader{B: body[fixed:]}
 	t.Version = r.Uvarint()
-	replicas, seats := r.Uvarint(), r.Uvarint()
-	if replicas == 0 || replicas > maxReplicas || seats > maxReplicas {
-		return nil, fmt.Errorf("%w: %d replicas, %d members", ErrTable, replicas, seats)
+	replicas, members := r.Uvarint(), r.Uvarint()
+	if replicas == 0 || replicas > maxReplicas || members > maxReplicas {
+		return nil, fmt.Errorf("%w: %d replicas, %d members", ErrTable, replicas, members)
 	}
 	t.Replicas = int(replicas)
-	for range seats {
+	for range members {
 		s := Member{Name: r.Text(), ID: r.Uvarint(), Vacant: readFlag(&r), Address: r.Text(), Incarnation: r.Uvarint(), Learner: r.Uvarint()}
 		t.Members = append(t.Members, s)
 	}

@@ -143,7 +143,7 @@ type world struct {
 	t         *Table
 	linked    map[uint64]Peer
 	gone      map[uint64]time.Duration
-	newcomers []uint64 // learners without a seat
+	newcomers []uint64 // learners that replace no member
 	want      int      // the leader's configured number of voters; 0 keeps the current number
 	names     []string
 }
@@ -192,7 +192,7 @@ func (w *world) do(a Action) {
 }
 
 // TestDecideAtRandom connects, disconnects and wipes nodes at random, and checks the invariants:
-// there is one voter per seat, the voters are distinct, and no connected member loses its seat.
+// there is one voter per member, the voters are distinct, and no connected member is replaced.
 func TestDecideAtRandom(t *testing.T) {
 	seed.Each(t, 100, func(t *testing.T, n uint64) {
 		rnd := rand.New(rand.NewPCG(n, 1))
@@ -229,10 +229,10 @@ func TestDecideAtRandom(t *testing.T) {
 			a := Decide(w.t, w.view())
 			if a.Kind == Swap {
 				if _, up := w.linked[a.Old]; up {
-					t.Fatalf("%+v takes the seat of a connected member", a)
+					t.Fatalf("%+v replaces a connected member", a)
 				}
 				if !a.Peer.CaughtUp {
-					t.Fatalf("%+v takes a seat without having caught up", a)
+					t.Fatalf("%+v becomes a voter without having caught up", a)
 				}
 			}
 			w.do(a)

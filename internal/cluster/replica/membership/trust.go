@@ -17,7 +17,7 @@ type Trust struct {
 	// Secret is known to every store of the cluster, and of the clusters that are recovered from one. It
 	// is zero until the first leader has drawn it, if the bootstrap record was public.
 	Secret [32]byte
-	// Openings is the number of vacant seats that still admit a key without approval, until OpenUntil.
+	// Openings is the number of vacant members that still admit a key without approval, until OpenUntil.
 	Openings  int
 	OpenUntil int64     // seconds since 1970
 	Vouchers  []Voucher // for the latest keys that were added, oldest first
@@ -39,7 +39,7 @@ type Voucher struct {
 }
 
 const (
-	// OpenTime is how long after the bootstrap a vacant seat admits its first claimant.
+	// OpenTime is how long after the bootstrap a vacant member admits its first claimant.
 	OpenTime = time.Hour
 	// MaxPins limits the keys of a cluster, including those that are only approved.
 	MaxPins = 2 * maxReplicas
@@ -54,7 +54,7 @@ func (r *Trust) Has(key nodekey.Public) bool {
 	return slices.ContainsFunc(r.Pins, func(p Pin) bool { return p.Key == key })
 }
 
-// Open reports whether a vacant seat still admits its first claimant.
+// Open reports whether a vacant member still admits its first claimant.
 func (r *Trust) Open(now time.Time) bool { return r.Openings > 0 && now.Unix() < r.OpenUntil }
 
 // KeyOf returns the pinned key of a voter, or the zero value.

@@ -15,12 +15,12 @@ export function nodeChoice() {
   async function on() {
     const s = await clusterStatus();
     /** @type {string[]} */
-    const seats = (s.members ?? []).map((/** @type {{seat: string}} */ m) => m.seat);
+    const members = (s.members ?? []).map((/** @type {{seat: string}} */ m) => m.seat);
     if (name && !chosen && s.role === "master" && s.node !== name && root.isConnected) dispatchEvent(new Event("hashchange"));
-    if (name || seats.length < 2) return name;
-    name = seats.includes(chosen) ? chosen : s.node;
-    root.replaceChildren(choice("Node", Object.fromEntries(seats.map((seat) => [seat, `Node ${seat}`])), name, (seat) => {
-      chosen = seat;
+    if (name || members.length < 2) return name;
+    name = members.includes(chosen) ? chosen : s.node;
+    root.replaceChildren(choice("Node", Object.fromEntries(members.map((member) => [member, `Node ${member}`])), name, (member) => {
+      chosen = member;
       dispatchEvent(new Event("hashchange"));
     }));
     return name;

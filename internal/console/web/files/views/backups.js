@@ -86,7 +86,7 @@ export default function backups() {
     /** @type {[{follows?: Site, succeeded?: {position: number, time: string}}, Awaited<ReturnType<typeof askMembers>>]} */
     const [{ follows, succeeded }, { answers, silent }] = await Promise.all([get(["site"]), askMembers()]);
     const problems = [follows?.problem, ...answers.map((a) => a.problem && `${a.node}: ${a.problem}`),
-      ...silent.map((seat) => `${seat} does not answer, so log archives and standby sites that read from it are not shown.`)];
+      ...silent.map((member) => `${member} does not answer, so log archives and standby sites that read from it are not shown.`)];
     update(warnings, ...problems.filter(Boolean).map((text) => el("li", {}, text)));
     update(own, ...(follows ? standbyTiles(follows) : []));
     own.hidden = !follows;

@@ -10,7 +10,7 @@
  *     Stand   raft's election with its log check, in one step. Any subset of the voters in the candidate's membership
  *             table may vote.
  *     Send    an append and its response, also to a learner
- *     Change  loop.decide with seat.Decide (a voter is lost and the new node has caught up), then loop.reconfigure;
+ *     Change  loop.decide with membership.Decide (a voter is lost and the new node has caught up), then loop.reconfigure;
  *             one change at a time
  *     Leave   raft leaves the joint configuration automatically
  *     Commit  raft's rule with both halves of a joint configuration, immediately followed by loop.configure
@@ -76,7 +76,7 @@ byte k, n, t, grants;          /* temporaries, 0 between steps */
  * on the duration: see -DRESTARTS. */
 #ifdef RESTARTS
 #define here(p)   (p != 2 || !away)
-#ifdef SURPLUS_TAKES_SEAT_AT_ONCE
+#ifdef SURPLUS_REPLACES_AT_ONCE
 #define longGone  (away > 0)
 #else
 #define longGone  (away == 2)
@@ -162,7 +162,7 @@ end:	do
 #ifndef NO_SURPLUS
 	:: d_step { room && !out[me] && !changing(me) &&
 		longGone && has(in[me], 2) && !has(in[me], 3) && has(held[me], 3) ->
-		printf("%d gives seat 2 to the surplus node\n", me); append(JOINS);
+		printf("%d replaces member 2 with the surplus node\n", me); append(JOINS);
 #ifdef RESTARTS
 		assert(away == 2)
 #endif
@@ -170,7 +170,7 @@ end:	do
 #endif
 	:: d_step { room && !out[me] && !changing(me) &&
 		wiped != NONE && has(in[me], wiped) && !has(in[me], 4) && has(held[me], 4) ->
-		printf("%d gives seat %d to who came back\n", me, wiped); append(RETURNS) }
+		printf("%d replaces member %d with its new identity\n", me, wiped); append(RETURNS) }
 	:: d_step { room && out[me] && !changing(me) -> printf("%d leaves the joint\n", me); append(LEAVE) }
 	/* Commit */
 	:: d_step { leads[me] && here(me) && done[me] < size[me] && last(me) == term[me] &&
