@@ -5,7 +5,7 @@ VERSION ?= $(shell sed -n 's/^const versionNumber = "\(.*\)"/\1/p' internal/cli/
 	git describe --always --exclude '*' --abbrev=8 --dirty=.dirty 2>/dev/null))
 LDFLAGS := -s -w -X github.com/quorate/quorate/internal/cli.Version=$(VERSION)
 # The commit of the latest release, from which a cluster can be upgraded node by node.
-export LAST_RELEASE := de15b04e
+export LAST_RELEASE := 3d078216
 
 # The build cache holds a package once for each set of compiler settings. All targets use these
 # settings, so that the dependencies are compiled only once, and once more for the race detector.

@@ -47,6 +47,26 @@ func TestUpgradeMixedTransfers(t *testing.T) {
 	}
 }
 
+// A node of the last release installs a snapshot whose index files the current version has written, and serves from it.
+func TestUpgradeMixedSnapshot(t *testing.T) {
+	ctx := timeout(t, 10*time.Minute)
+	c, old, upgraded := startMixed(ctx, t, proc.Setup{Nodes: 3})
+	handOverTo(ctx, t, c, upgraded)
+	stored := fillStore(ctx, t, c)
+	writeIndexes(ctx, t, c)
+	b := &bursts{t: t, ctx: ctx, c: c}
+	kill(t, old)
+	b.wipe(old)
+	mark := old.Log.Mark()
+	b.rejoinBySnapshot(old)
+	if old.Log.Find(mark, ".sst") == "" {
+		t.Error("the snapshot has no index file")
+	}
+	handOverTo(ctx, t, c, old)
+	stored.check(ctx, t, c)
+	writeIndexes(ctx, t, c)
+}
+
 // Each version opens the segments that the other version has retained.
 func TestUpgradeMixedRetainedLog(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)

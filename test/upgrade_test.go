@@ -43,7 +43,8 @@ func newClusterOf(t *testing.T, binary string, setup proc.Setup) *proc.Cluster {
 }
 
 // TestUpgrade upgrades all nodes but one of a cluster of the last release, downgrades them, and then
-// upgrades the whole cluster, with a populated store and under load.
+// upgrades the whole cluster, with a populated store and under load. The downgraded nodes read the index
+// files that the current version has written.
 func TestUpgrade(t *testing.T) {
 	released := lastRelease(t)
 	for _, clients := range []string{"master", "all"} {
@@ -51,33 +52,25 @@ func TestUpgrade(t *testing.T) {
 			forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 				setup.OpenWire, setup.AMQP, setup.MQTT = true, true, true
 				setup.AllClients = clients == "all"
-				// Each client mode and each election mode starts once from either format level.
-				lowLevel := setup.AllClients == (setup.Zk == "")
 				// The four runs have a token twice, certificates once, and neither once.
 				setup.Secure = !setup.AllClients && setup.Zk == ""
-				upgradeAndReturn(t, released, setup, lowLevel)
+				upgradeAndReturn(t, released, setup)
 			})
 		})
 	}
 }
 
 // releasedLevel is the highest format level of the last release.
-const releasedLevel = 7
+const releasedLevel = 8
 
-// upgradeAndReturn does the rolling restarts. With lowLevel, the cluster's log begins below
-// releasedLevel, like that of a cluster which was itself upgraded to the last release.
-func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel bool) {
+// upgradeAndReturn does the rolling restarts.
+func upgradeAndReturn(t *testing.T, released string, setup proc.Setup) {
 	ctx := timeout(t, 15*time.Minute)
 	c := newClusterOf(t, released, setup)
-	if lowLevel {
-		for _, n := range c.Nodes {
-			n.Args = append(n.Args, "--bin-time=0") // release 0.4 raises the level of a new cluster only if it has a bin
-		}
-	}
 	startComplete(ctx, t, c)
 	stored := fillStore(ctx, t, c)
-	if level := loggedLevel(ctx, t, c); lowLevel != (level < releasedLevel) {
-		t.Fatalf("the cluster begins at format level %d; want a level below %d: %t", level, releasedLevel, lowLevel)
+	if level := loggedLevel(ctx, t, c); level != releasedLevel {
+		t.Fatalf("the cluster begins at format level %d, want %d", level, releasedLevel)
 	}
 
 	traffic := load.StartAll(ctx, load.Traffic{
@@ -96,9 +89,20 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 			t.Error(violation)
 		}
 		stored.check(ctx, t, c)
+		writeIndexes(ctx, t, c)
 	}
 	traffic.Stop()
+	wantUpgraded(ctx, t, c)
+	for _, n := range c.Nodes {
+		if line := n.Log.Find(0, "| ERROR |"); line != "" {
+			t.Errorf("%s: %s", n.Name, line)
+		}
+	}
+}
 
+// wantUpgraded checks that a complete cluster has the current format level, and has pinned the keys of its members.
+func wantUpgraded(ctx context.Context, t *testing.T, c *proc.Cluster) {
+	t.Helper()
 	if level := loggedLevel(ctx, t, c); level != store.FormatLevel {
 		t.Errorf("the cluster ends at format level %d, want %d", level, store.FormatLevel)
 	}
@@ -111,9 +115,6 @@ func upgradeAndReturn(t *testing.T, released string, setup proc.Setup, lowLevel 
 			}
 			return err
 		})
-		if line := n.Log.Find(0, "| ERROR |"); line != "" {
-			t.Errorf("%s: %s", n.Name, line)
-		}
 	}
 }
 
@@ -154,14 +155,19 @@ func handOverTo(ctx context.Context, t *testing.T, c *proc.Cluster, to *proc.Nod
 	})
 }
 
+// writeIndexes makes each node write its state to index files, and compares these states.
+func writeIndexes(ctx context.Context, t *testing.T, c *proc.Cluster) {
+	t.Helper()
+	if err := succeeds(ctx, "cluster", "verify", "--data", c.Master(ctx).Dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // loggedLevel returns the format level in the store of a slave, which it restarts to read it.
 func loggedLevel(ctx context.Context, t *testing.T, c *proc.Cluster) int {
 	t.Helper()
-	master := c.Master(ctx)
-	slave := c.Others(master)[0]
-	if err := succeeds(ctx, "cluster", "verify", "--data", master.Dir); err != nil { // writes each node's index
-		t.Fatal(err)
-	}
+	writeIndexes(ctx, t, c)
+	slave := c.Others(c.Master(ctx))[0]
 	if err := slave.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -124,7 +124,7 @@ func (r *rollingRestart) plan(ctx context.Context) error {
 	}
 	var errs []error
 	for _, t := range v.members() {
-		errs = append(errs, t.blame(explainEarlierRelease(t.ask(ctx, http.MethodGet, "/cluster/restart/check", r.force, nil))))
+		errs = append(errs, t.blame(t.ask(ctx, http.MethodGet, "/cluster/restart/check", r.force, nil)))
 		if t.member != v.Master {
 			r.result.Remaining = append(r.result.Remaining, t.member)
 		}

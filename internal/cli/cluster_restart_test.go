@@ -61,8 +61,8 @@ func TestClusterRestartHaltsAtTheFirstProblem(t *testing.T) {
 		code          int
 		changes, want string
 	}{
-		"no problem":  {&scriptedCluster{}, 0, "b c transfer a", "restarted 3 nodes; the master is b"},
-		"release 0.4": {&scriptedCluster{checkStatus: http.StatusNotFound}, 1, "", "no node was restarted: a: release 0.4"},
+		"no problem":    {&scriptedCluster{}, 0, "b c transfer a", "restarted 3 nodes; the master is b"},
+		"a check fails": {&scriptedCluster{checkStatus: http.StatusConflict}, 1, "", "no node was restarted: a: refused"},
 		"a node fails": {&scriptedCluster{afterRestart: func(c *scriptedCluster, member string) { c.broken = member }},
 			1, "b", "b is not back: the disk has failed"},
 		"a failover": {&scriptedCluster{afterRestart: func(c *scriptedCluster, _ string) { c.master = "c" }},

@@ -86,8 +86,6 @@ func checkExamined(s *survey, report found) {
 		remedy := "Run the command again, or run it on the machine of that node."
 		if refusal, ok := errors.AsType[*console.Refusal](p.err); ok && refusal.Status == http.StatusForbidden {
 			remedy = "Run the command on the machine of that node, or as a user with the role admin and all permissions."
-		} else if errors.Is(p.err, errEarlierVersion) {
-			remedy = "Upgrade the node."
 		}
 		report(p.name, "The node was not fully examined: "+p.err.Error(), remedy)
 	}

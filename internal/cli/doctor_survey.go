@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -91,17 +90,10 @@ func (p *patient) visit(ctx context.Context, entry *console.Client, query string
 	}
 }
 
-// errEarlierVersion stands for the answer of a node that lacks a route.
-var errEarlierVersion = errors.New("it runs an earlier version, which cannot report on its configuration and its machine")
-
 // answerOf returns the answer to a route. After a failure, it records the error in p and returns nil.
 func answerOf[T any](p *patient, get func(route string, out any) error, route string) *T {
 	answer := new(T)
-	err := get(route, answer)
-	if refusal, ok := errors.AsType[*console.Refusal](err); ok && refusal.Status == http.StatusNotFound {
-		err = errEarlierVersion
-	}
-	if err != nil {
+	if err := get(route, answer); err != nil {
 		p.err = cmp.Or(p.err, err)
 		return nil
 	}

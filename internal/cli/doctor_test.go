@@ -243,9 +243,6 @@ func TestDoctorChecks(t *testing.T) {
 		"a full store":                            {func(_ *survey, a, _ *patient) { a.overview = &api.Overview{Store: api.Limit{Used: 9, Limit: 10}} }, "disk"},
 		"little memory":                           {func(_ *survey, _, b *patient) { b.inspection.Memory = 512 << 20 }, "memory b"},
 		"many clients":                            {func(_ *survey, a, _ *patient) { a.status.Connectors = []console.Connector{{Connections: 2900}} }, "files a"},
-		"a node of an earlier release": {func(_ *survey, _, b *patient) {
-			b.inspection = answerOf[console.Inspection](b, func(string, any) error { return &console.Refusal{Status: 404} }, "inspection")
-		}, "unexamined b"},
 		"a backup that only a silent node knows": {func(s *survey, a, b *patient) {
 			a.backups.Latest, s.nodes[2].backups.Latest, b.backups, b.err = nil, nil, nil, context.DeadlineExceeded
 		}, "unexamined b"},

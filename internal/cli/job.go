@@ -109,9 +109,7 @@ func jobMoveCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, &result.Rescheduled); err != nil {
 			return err
 		}
-		if !result.Previous.IsZero() { // a master of an earlier version omits it
-			result.undoing = undoWith(c, "job move", []string{args[0], result.Previous.Format(time.RFC3339Nano)})
-		}
+		result.undoing = undoWith(c, "job move", []string{args[0], result.Previous.Format(time.RFC3339Nano)})
 		return presentChange(c, result, "moved %s to %s", args[0], at.Format(time.RFC3339))
 	}
 	return c

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -80,8 +79,6 @@ func (s *sockets) export(c *cobra.Command, path []string, query url.Values, most
 			return fmt.Errorf("the export is incomplete after %d messages: %w", exported, err)
 		case err != nil:
 			return err
-		case !page.Whole:
-			return errors.New("the master runs an earlier version, which cannot export messages: upgrade it first")
 		}
 		for _, item := range page.Items {
 			writeJSONLine(out, item)

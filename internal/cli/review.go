@@ -101,7 +101,7 @@ func undoRemoval(c *cobra.Command, done *api.Removal) undoing {
 	return undoing{strings.Join(commands, " && "), done.Permanent}
 }
 
-// messages formats the number of messages that a change has processed. A master of an earlier version may report none.
+// messages formats the number of messages that a change has processed. A response without a body has no number.
 func (ch *change) messages() string {
 	if ch.Change == nil {
 		return "all messages"

@@ -7,7 +7,7 @@ import (
 
 // versionNumber is the number of the release. Between releases, it is the next number with the
 // suffix "-dev". The Makefile reads this line.
-const versionNumber = "0.5.0-dev"
+const versionNumber = "0.6.0-dev"
 
 // Version is the version of the program: its number and, if the build has recorded it, the commit,
 // as in "1.2.0+0123abcd". The suffix ".dirty" marks uncommitted changes. A value that is set with

@@ -116,7 +116,7 @@ type Member struct {
 	Key        string `json:"key,omitempty"`        // fingerprint of the member's pinned key
 	Role       Role   `json:"role,omitempty"`       // as reported by the member; empty if it is unreachable
 	Up         bool   `json:"up"`                   // the replication connections are up
-	Encrypted  bool   `json:"encrypted,omitempty"`  // the replication connections use TLS
+	Encrypted  bool   `json:"encrypted,omitempty"`  // the replication connections are up; they always use TLS
 	Vacant     bool   `json:"vacant,omitempty"`     // no node has joined as this member yet
 	Learning   bool   `json:"learning,omitempty"`   // the member is joining or catching up
 	Position   uint64 `json:"position"`             // last entry that the member is known to have

@@ -84,8 +84,8 @@ func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *mo
 // consoleConfig returns the configuration that all ports share.
 func (n *Node) consoleConfig(m *model.Model) web.Config {
 	return web.Config{Model: m, Realm: n.realm.Load, Guard: n.guard.Load, Logger: n.log,
-		Generated: n.generated.accepts, Mixed: func() bool { return !n.storesRecords() },
-		Policy: n.cfg.Console.Policy, LatestPolicy: n.latestPolicy.Load, MaxConnections: n.files.console, Accepts: consolePorts(n.cfg.Console.Ports).accept}
+		Generated: n.generated.accepts,
+		Policy:    n.cfg.Console.Policy, LatestPolicy: n.latestPolicy.Load, MaxConnections: n.files.console, Accepts: consolePorts(n.cfg.Console.Ports).accept}
 }
 
 // logConsoleError logs why a console port is closed. The level is warning if the console was

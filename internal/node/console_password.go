@@ -37,10 +37,10 @@ const (
 	publishInterval = time.Second
 )
 
-var errNoRecords = errors.New("this node has not joined a cluster yet, or a member still runs an earlier release")
+var errNoRecords = errors.New("this node has not joined a cluster yet, or no master has served since the upgrade")
 
-// storesRecords reports whether the store has reached the format level of cluster records.
-func (n *Node) storesRecords() bool { return n.store != nil && n.store.Level() >= 8 }
+// recordsLevel is the format level from which a store has cluster records.
+const recordsLevel = 8
 
 // generatedLogin is the console login that a node generates on request; see package password.
 type generatedLogin struct {
@@ -192,7 +192,7 @@ func (g *generatedLogin) publish(ctx context.Context) error {
 	if g.n.store == nil || !g.unpublished() {
 		return nil
 	}
-	if !g.n.storesRecords() {
+	if g.n.store.Level() < recordsLevel {
 		return errNoRecords
 	}
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(publishTimeout))
@@ -260,7 +260,7 @@ var errThisNode = errors.New("the member is this node")
 
 func (g *generatedLogin) serveCopy(w http.ResponseWriter, _ *http.Request) {
 	own := g.file().Password
-	if !g.published().Accepts(own) { // the cluster may still have unencrypted links
+	if !g.published().Accepts(own) {
 		own = ""
 	}
 	_ = json.NewEncoder(w).Encode(own) // the other node reports a broken stream
@@ -283,9 +283,6 @@ func (g *generatedLogin) serveMerge(w http.ResponseWriter, r *http.Request) {
 func (g *generatedLogin) merge(ctx context.Context, more password.Record) error {
 	if _, err := g.n.masterBroker(); err != nil {
 		return err
-	}
-	if !g.n.storesRecords() {
-		return errNoRecords
 	}
 	applied := make(chan error, 1)
 	g.merging.Lock()

@@ -19,7 +19,6 @@ import (
 
 const (
 	failoversRecord = "failovers" // a JSON array of console.Failover, newest first
-	failoversLevel  = 8           // the format level that has cluster records
 	maxFailovers    = 50
 )
 
@@ -81,9 +80,6 @@ func (n *Node) recordFailover(st *replica.Status) (downtime time.Duration, chang
 }
 
 func (n *Node) writeFailovers(term uint64, all []console.Failover) {
-	if n.store.Level() < failoversLevel {
-		return
-	}
 	done := func(_ store.Result, err error) {
 		if err != nil {
 			n.log.Debug("Cannot record the change of master", "error", err)

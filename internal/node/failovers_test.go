@@ -23,16 +23,9 @@ func awaitFailover(all []*testNode, cause console.FailoverCause, previous string
 	return all
 }
 
-func awaitRecords(all []*testNode) {
-	for _, n := range all {
-		eventually(n.t, "the cluster can keep records", func() bool { return n.store.Level() >= failoversLevel })
-	}
-}
-
 func TestFailoversBelongToTheCluster(t *testing.T) {
 	t.Parallel()
 	all := runPeers(t, 3, World{}, nil)
-	awaitRecords(all)
 	earlier, first := len(all[0].Status().Failovers), all[0]
 	promote(all[1], all)
 	all = awaitFailover(all, console.CauseTransfer, first.name)
@@ -80,7 +73,6 @@ func TestLastServing(t *testing.T) {
 func TestAuditLogBelongsToTheCluster(t *testing.T) {
 	t.Parallel()
 	all := runPeers(t, 3, World{}, nil)
-	awaitRecords(all)
 	ask := func(n *testNode, method, path string, in, out any) {
 		t.Helper()
 		if err := n.admin.Ask(t.Context(), method, "/api/v1"+path, in, out); err != nil {

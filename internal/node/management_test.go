@@ -104,6 +104,12 @@ func TestTokenlessForwarding(t *testing.T) {
 			t.Errorf("%s in an open cluster: status %d", route, w.Code)
 		}
 	}
+	for path, want := range map[string]int{"/members": http.StatusNotFound, memberPasswordPath: http.StatusForbidden} {
+		w := httptest.NewRecorder()
+		if h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != want {
+			t.Errorf("%s in an open cluster: status %d, want %d", path, w.Code, want)
+		}
+	}
 	var document struct{ Paths map[string]map[string]any }
 	if err := slave.admin.Ask(t.Context(), "GET", "/api/v1/openapi.json", nil, &document); err != nil || len(document.Paths) == 0 {
 		t.Fatal("no routes:", err)

@@ -48,17 +48,13 @@ func (n *Node) startBridges(b *master.Broker) *networks {
 	return all
 }
 
-// lineage returns the values by which other clusters know this one; see broker.Neighbour. The lineage is empty while a
-// node may return to a release that would misread it in the paths of stored messages.
+// lineage returns the values by which other clusters know this one; see broker.Neighbour.
 func (n *Node) lineage() (lineage, recovery string) {
-	if n.store.Level() >= lineageLevel {
+	if n.masterStatesLineage() {
 		lineage = n.brokerID()
 	}
 	return lineage, n.recoveryID()
 }
-
-// lineageLevel is the format level from which broker paths have lineages.
-const lineageLevel = 8
 
 // watchBacklogs logs the backlog of a bridge that is unread at two checks in a row, and again whenever it has doubled. The
 // connector may have belonged to another broker, so the check does not depend on the configuration.

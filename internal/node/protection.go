@@ -115,7 +115,7 @@ func (n *Node) recordProtections(ctx context.Context, term uint64) error {
 	n.requiring.Lock()
 	defer n.requiring.Unlock()
 	st := n.replica.Status()
-	if n.store.Level() < store.FormatLevel || st.Table == nil {
+	if st.Table == nil {
 		return nil
 	}
 	var b store.Batch

@@ -161,7 +161,7 @@ func members(st replica.Status) []console.Member {
 			if p.ID != id {
 				continue
 			}
-			m.Up, m.Encrypted, m.Weight, m.Late = p.Up, p.Encrypted, p.Weight, p.Late.Milliseconds()
+			m.Up, m.Encrypted, m.Weight, m.Late = p.Up, p.Up, p.Weight, p.Late.Milliseconds()
 			m.Position, m.Diverged = uint64(max(p.LastIndex, p.Match)), p.Diverged
 			m.Flush, m.Slow = p.Flush.Microseconds(), p.Slow
 			m.Learning = m.Learning || p.Up && (p.Outdated || st.Role == replica.Leader && p.Behind)

@@ -1,27 +1,10 @@
 package node
 
-import (
-	"slices"
+// This file serves a cluster that still has nodes of release 0.5. Delete it together with its call in lineage.
 
-	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/storage/store"
-)
+// lineageLevel is the format level from which broker paths have lineages.
+const lineageLevel = 8
 
-// membersUpgraded reports whether all voters and learners are connected and report store.FormatLevel.
-// A member that is down may return with the previous release.
-func membersUpgraded(st replica.Status) bool {
-	if st.Table == nil {
-		return false
-	}
-	ids := slices.Clone(st.Learners)
-	for _, s := range st.Table.Members {
-		if !s.Vacant {
-			ids = append(ids, replica.ID(s.ID))
-		}
-	}
-	upgraded := map[replica.ID]bool{st.ID: true}
-	for _, p := range st.Peers {
-		upgraded[p.ID] = p.Up && p.Reads >= store.FormatLevel
-	}
-	return !slices.ContainsFunc(ids, func(id replica.ID) bool { return !upgraded[id] })
-}
+// masterStatesLineage reports whether the master tells other clusters the lineage of this one, which its edges must do
+// too. A master of release 0.5 can serve below lineageLevel, as long as a member has not returned from its upgrade.
+func (n *Node) masterStatesLineage() bool { return n.store.Level() >= lineageLevel }

@@ -27,7 +27,7 @@ func (e *Edge) resume(masterID uint64, stream net.Conn, out *relaywire.StreamWri
 		byConn[q.ec] = append(byConn[q.ec], q)
 	}
 	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *connection) bool { return !ec.established || ec.salvage != nil })
-	out.Add(relaywire.FrameJoin, nil, relaywire.Join{Session: e.session, Conns: len(conns)}.Encode())
+	out.Add(relaywire.FrameJoin, nil, relaywire.Encode(relaywire.Join{Session: e.session, Conns: len(conns)}))
 	for _, ec := range conns {
 		out.Add(relaywire.FrameResume, nil, relaywire.Encode(ec.save(byConn[ec])))
 	}

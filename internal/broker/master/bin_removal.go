@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -63,9 +64,13 @@ func (rb *recycleBin) find(ctx context.Context, box *mailbox) (store.QueueID, er
 // findVolatile is find for the non-persistent messages of a purge or deletion. It sets the time of x, which makes them
 // a part of its binEntry.
 func (rb *recycleBin) findVolatile(ctx context.Context, x *exit) (store.QueueID, error) {
+	how := store.HowDeletedVolatile
+	if x.reason == ledger.Purged {
+		how = store.HowPurgedVolatile
+	}
 	return rb.findOrCreate(ctx, removalKey{queue: x.box.id, user: x.user, exit: x}, func(user string, wall int64) (store.QueueID, error) {
 		x.wall = cmp.Or(x.wall, wall)
-		return rb.create(ctx, x.box, rb.master.upgrade.volatileBin(x.reason), user, x.wall)
+		return rb.create(ctx, x.box, how, user, x.wall)
 	})
 }
 

@@ -235,7 +235,7 @@ func (b *Broker) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, 
 }
 
 // SetRecord sets a cluster record, or deletes it if value is empty, and waits until this node has applied the
-// change. Every node reads it with store.Store.Record. Before AwaitLevel has succeeded, the error is store.ErrLevel.
+// change. Every node reads it with store.Store.Record.
 func (b *Broker) SetRecord(ctx context.Context, name, value string) error {
 	ms := b.current()
 	if ms == nil {

@@ -2,33 +2,84 @@ package master
 
 import (
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
+const (
+	raiseOp     = "raise the format level"
+	raisePeriod = 100 * time.Millisecond // time between two checks whether all members are upgraded
+
+	// handoverLevel is the format level from which every master knows handovers and the markers of backfills.
+	handoverLevel = 7
+)
+
 // A formatUpgrade brings a store of an earlier release to store.FormatLevel.
 type formatUpgrade struct {
 	master *master
-	raised chan struct{} // closed when the log has store.FormatLevel
+	raised bool // the log has store.FormatLevel; only raiseLater uses it after the start of the term
 }
 
 // raiseLevel is the first step of a term. It logs store.FormatLevel if all members can read it. In any
 // case it logs store.PreviousLevel, unless the log has it, so all other code may use the formats of that
 // level. A node that cannot read them is refused as a peer.
-//
-// Below that level, a master may have served without knowing handovers or the markers of backfills.
-// Such a record is reliable only if it is from the previous term. The same batch deletes the others,
-// so that a master can trust every record that it finds afterwards.
 func (u *formatUpgrade) raiseLevel() error {
 	ms := u.master
-	st := ms.cfg.Store
-	u.raised = make(chan struct{})
-	if st.Level() >= store.PreviousLevel {
-		return u.raiseIfUpgraded()
+	if level := ms.cfg.Store.Level(); level < store.PreviousLevel {
+		var b store.Batch
+		b.Level(store.PreviousLevel)
+		if level < handoverLevel {
+			u.deleteUnreliableRecords(&b)
+		}
+		if _, err := ms.proposeAndWait(ms.ctx, raiseOp, &b, nil); err != nil {
+			return err
+		}
 	}
-	var b store.Batch
-	b.Level(store.PreviousLevel)
+	return u.raiseIfUpgraded()
+}
+
+// raiseIfUpgraded logs store.FormatLevel if the log lacks it and all members can read it.
+func (u *formatUpgrade) raiseIfUpgraded() error {
+	ms := u.master
+	if ms.cfg.Store.Level() < store.FormatLevel {
+		if !ms.cfg.MembersUpgraded() {
+			return nil
+		}
+		var b store.Batch
+		b.Level(store.FormatLevel)
+		if _, err := ms.proposeAndWait(ms.ctx, raiseOp, &b, nil); err != nil {
+			return err
+		}
+	}
+	u.raised = true
+	return nil
+}
+
+// raiseLater logs store.FormatLevel when the last member is upgraded during the term.
+func (u *formatUpgrade) raiseLater() {
+	ms := u.master
+	if u.raised {
+		return
+	}
+	for !u.raised {
+		if timing.Sleep(ms.ctx, raisePeriod) != nil {
+			return
+		}
+		if err := u.raiseIfUpgraded(); err != nil && ms.host.ShouldLog(raiseOp) {
+			ms.logFailure(err, "Cannot raise the format level yet")
+		}
+	}
+	ms.cfg.Logger.Info("All nodes are upgraded, and none can return to the previous release", "formatLevel", store.FormatLevel)
+}
+
+// deleteUnreliableRecords adds the cleanup of a store below handoverLevel to the batch that raises its level. A master
+// may have served there without knowing handovers or markers, so such a record is reliable only if it is from the
+// previous term. Afterwards, a master can trust every record that it finds.
+func (u *formatUpgrade) deleteUnreliableRecords(b *store.Batch) {
+	ms := u.master
+	st := ms.cfg.Store
 	for _, q := range st.Queues() {
 		switch {
 		case isHandoverQueue(&q) && !u.beganInPreviousTerm(q.ID):
@@ -41,10 +92,6 @@ func (u *formatUpgrade) raiseLevel() error {
 			b.DeleteQueue(q.ID)
 		}
 	}
-	if _, err := ms.proposeAndWait(ms.ctx, raiseOp, &b, nil); err != nil {
-		return err
-	}
-	return u.raiseIfUpgraded()
 }
 
 // beganInPreviousTerm reports whether the first message of a queue is known to be from the previous term.
@@ -58,7 +105,7 @@ func (u *formatUpgrade) beganInPreviousTerm(q store.QueueID) bool {
 }
 
 // finishJobRestore schedules the messages in the queue removedJobs. Only a store from below
-// store.PreviousLevel has any, because a removed job was then restored like a message. The work can
+// format level 7 has any, because a removed job was then restored like a message. The work can
 // need disk space and outlast a term, so it runs in the background of each master.
 func (u *formatUpgrade) finishJobRestore() {
 	ms := u.master

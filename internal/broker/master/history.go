@@ -18,9 +18,8 @@ func (ms *master) note(b *store.Batch, by *trace.Label, n store.Note) int64 {
 	if n.At == 0 {
 		n.At = ms.now()
 	}
-	if n.Actor = by.Actor(); ms.upgrade.isRaised() {
-		b.Note(n)
-	}
+	n.Actor = by.Actor()
+	b.Note(n)
 	return n.At
 }
 

@@ -241,6 +241,7 @@ func (b *mailbox) open() *queue.Machine {
 		}
 		b.lowWindow = b.shard.lowWindow
 		b.machine = queue.New(b.limits(), b.tail, info.Depth > 0)
+		b.machine.RequireMarks()
 		b.machine.Pause(info.Paused)
 		b.shard.boxes[b] = struct{}{}
 	}

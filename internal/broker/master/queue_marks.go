@@ -33,16 +33,9 @@ func (d *deliveryMarks) init(ms *master) error {
 		d.since = wal.Index(since)
 		return nil
 	}
-	if !ms.upgrade.isRaised() {
-		return nil // see beginLater
-	}
-	return d.begin(ms.cfg.Store.TermIndex())
-}
-
-func (d *deliveryMarks) begin(since wal.Index) error {
 	var b store.Batch
-	b.SetRecord(marksRecord, strconv.FormatUint(uint64(since), 10)+" "+d.master.cfg.RecoveryID)
-	_, err := d.master.proposeAndWait(d.master.ctx, "begin the delivery marks", &b, nil)
+	b.SetRecord(marksRecord, strconv.FormatUint(uint64(ms.cfg.Store.TermIndex()), 10)+" "+ms.cfg.RecoveryID)
+	_, err := ms.proposeAndWait(ms.ctx, "begin the delivery marks", &b, nil)
 	return err
 }
 

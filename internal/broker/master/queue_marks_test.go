@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // flagged consumes the n messages of a queue, and returns the bodies of those with the redelivered flag.
@@ -130,10 +129,10 @@ func TestUnmarkedHistoryFlagsEverything(t *testing.T) {
 		check(t, r)
 	})
 	simulate(t, "upgrade", func(t *testing.T) {
-		began := time.Now()
-		r := newRig(t, func(cfg *Config) { cfg.MembersUpgraded = func() bool { return time.Since(began) > time.Minute } })
+		r := newRig(t, nil)
 		r.connect("o").sends(q, 1, 2)
-		r.until("the marks have begun", func() bool { return r.st.Level() == store.FormatLevel && r.st.Record(marksRecord) != "" })
+		r.must(r.b.SetRecord(t.Context(), marksRecord, "")) // a store below format level 8 has no such record
+		r.failover()
 		check(t, r)
 	})
 }

@@ -146,7 +146,7 @@ func (rl *relay) awaitLease() error {
 // admission.
 func (rl *relay) serve() (admitted bool, err error) {
 	in := relaywire.NewStreamReader(rl.stream, timing.Timeout(relaywire.Silence))
-	rl.out.Add(relaywire.FrameHello, nil, relaywire.Hello{Version: relaywire.Version, MasterID: rl.master.cfg.MasterID, Logins: rl.master.cfg.Access != nil}.Encode())
+	rl.out.Add(relaywire.FrameHello, nil, relaywire.Encode(relaywire.Hello{Version: relaywire.Version, MasterID: rl.master.cfg.MasterID, Logins: rl.master.cfg.Access != nil}))
 	join, err := relaywire.Read[relaywire.Join](in, relaywire.FrameJoin)
 	if err != nil {
 		return false, err

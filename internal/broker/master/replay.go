@@ -127,9 +127,6 @@ func (s *Scope) BeginReplay(ctx context.Context, q ReplayRequest, unfinished IfU
 	if ms == nil {
 		return Replay{}, broker.NotServing()
 	}
-	if !ms.upgrade.isRaised() {
-		return Replay{}, broker.Errorf(broker.KindInvalidArgument, replayOp, "a node runs an earlier version: upgrade all nodes first")
-	}
 	if err := s.mayReplay(ms, &q); err != nil {
 		return Replay{}, err
 	}

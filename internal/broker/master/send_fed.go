@@ -34,7 +34,7 @@ func (s *outgoing) feedOnce(rules *ruleSet) {
 		return
 	}
 	virtual := rules.virtualTopics()
-	if s.reachesBridge() && rules.master.upgrade.isRaised() {
+	if s.reachesBridge() {
 		var fed []store.QueueID
 		for _, b := range s.boxes {
 			if virtual.feed(b.dest) {

@@ -401,9 +401,6 @@ func (s *shard) act(box *mailbox, now int64) {
 	if n <= 0 && bytes <= 0 && box.intake.stalled.Load() {
 		box.intake.stalled.Store(false)
 	}
-	if s.master.upgrade.isRaised() {
-		m.RequireMarks()
-	}
 	m.Dispatch(now)
 	box.limitGroups()
 	s.perform(box)

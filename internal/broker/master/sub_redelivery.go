@@ -70,7 +70,7 @@ func (b *mailbox) restoreDelay(e *queue.Entry) {
 }
 
 // pruneDelays deletes the delay, pin and rejection records of messages that are no longer in their queue. A
-// store from below store.PreviousLevel can have such records.
+// store from below format level 7 can have such records.
 func (ret *retainedStore) pruneDelays() {
 	if !ret.state.awaitLoaded() {
 		return

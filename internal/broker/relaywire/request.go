@@ -66,7 +66,7 @@ const (
 	FlagBarrier                              // no request of the connection may overtake the request
 	FlagFollows                              // Producer.Follows
 	FlagNoReply                              // Producer.NoReply, Outcome.NoReply, or a commit after Tx.NoReply
-	_                                        // set by the edges of release 0.4
+	_                                        // unused
 	FlagDefaultMode                          // Producer.DefaultMode
 )
 

@@ -21,7 +21,10 @@ import (
 // beingAdmitted ends the one reason for a refusal that needs no operator.
 const beingAdmitted = "the master is about to admit it, because a position has been vacant since the bootstrap"
 
-// maxApplicants limits the refused keys that a node remembers.
+// ErrOpen means that the cluster has not pinned its members' keys, so that it admits every node.
+var ErrOpen = errors.New("the cluster admits nodes without an approval until all its members run this release and are connected")
+
+// maxApplicants limits the refused keys, and the refused keyless nodes, that a node remembers.
 const maxApplicants = 16
 
 // An Applicant is a node that this node has recently refused because its key is unknown.
@@ -93,8 +96,11 @@ func (n *Node) papers() link.Papers {
 	return link.Papers{Secret: t.Trust.Secret, Vouchers: t.Trust.EncodedVouchers()}
 }
 
+// HasPins reports whether this node admits only known keys.
+func (n *Node) HasPins() bool { return n.trusted.Load() != nil }
+
 // trusts reports whether a peer may have a link. A node without a Trust has nothing to check a peer
-// against: it is empty, or its cluster still has a node of the previous release.
+// against: it is empty, or its cluster has not pinned its first keys yet.
 func (n *Node) trusts(p link.Proof) bool {
 	t := n.trusted.Load()
 	return t == nil || p.Approved || t.Admits(p.Key, []byte(p.Vouchers))
@@ -105,9 +111,6 @@ func (n *Node) believes(p link.Proof) bool { return p.Kin || n.trusts(p) }
 
 // checkKey returns an error unless a peer may have a link, and remembers a refused key for the operator.
 func (n *Node) checkKey(p link.Hello) error {
-	if err := n.checkHasKey(p); err != nil {
-		return err
-	}
 	if n.trusts(p.Proof) {
 		return n.checkSecret(p)
 	}

@@ -295,7 +295,7 @@ func TestStoreWithoutTheSecret(t *testing.T) {
 	})
 }
 
-// A cluster from the previous release pins its keys when all members are connected, and drops other peers then.
+// A cluster from before release 0.5 pins its keys when all members are connected, and drops other peers then.
 func TestOpenClusterCloses(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.token, c.seats = "", 3

@@ -2,14 +2,12 @@ package replica
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 )
 
-// upgradeStep is the remedy for a peer below Config.MinReads.
-const upgradeStep = "upgrade all nodes to release 0.4 first, or stop all nodes and upgrade them together"
-
-// lateUpgradeStep is the remedy for a peer below Config.Level.
+// lateUpgradeStep is the remedy for a peer below Config.Level. One below Config.MinReads gets link.UpgradeStep.
 const lateUpgradeStep = "upgrade that node to the release of the other nodes, whose formats the cluster already uses"
 
 // isOutdated reports whether a peer that reads the given format level must be refused.
@@ -30,7 +28,7 @@ type outdatedPeer struct {
 // no level, so the peer's first report is the earliest sign. Admit then refuses the peer until it
 // restarts, which also puts the reason into the peer's own log.
 func (n *Node) refuseOutdated(id ID, level uint64) {
-	needed, step := n.cfg.MinReads, upgradeStep
+	needed, step := n.cfg.MinReads, link.UpgradeStep
 	if level >= needed {
 		needed, step = n.cfg.Level(), lateUpgradeStep
 	}
@@ -41,7 +39,28 @@ func (n *Node) refuseOutdated(id ID, level uint64) {
 		link.ErrProtocol, hello.MemberName, hello.Address, level, n.cfg.MemberName, needed, step)
 	q.outdated = outdatedPeer{hello.Incarnation, err}
 	n.mu.Unlock()
-	n.log.Error("Refusing a node that runs too old a release: "+step,
-		"node", hello.MemberName, "address", hello.Address, "formatLevel", level, "needed", needed)
+	n.logOutdated(hello, step, "formatLevel", level, "needed", needed)
 	n.mesh.Drop(id, err)
+}
+
+// refuseKeyless is refuseOutdated for a release without node keys, which gets no link on which it could report its level.
+// Anybody can pose as such a node, so the record of those that were logged is bounded.
+func (n *Node) refuseKeyless(p link.Hello) error {
+	n.mu.Lock()
+	all := n.mu.refusals.keyless
+	maps.DeleteFunc(all, func(_ ID, r refusal) bool { return !r.current() })
+	_, known := all[p.ID]
+	isNew := !known && len(all) < maxApplicants
+	if known || isNew {
+		all[p.ID] = refusal{peer: p, at: link.Now()}
+	}
+	n.mu.Unlock()
+	if isNew {
+		n.logOutdated(p, link.UpgradeStep)
+	}
+	return fmt.Errorf("%w: node %.100s at %.100s runs a release before 0.5: %s", link.ErrProtocol, p.MemberName, p.Address, link.UpgradeStep)
+}
+
+func (n *Node) logOutdated(p link.Hello, step string, details ...any) {
+	n.log.With("node", p.MemberName, "address", p.Address).Error("Refusing a node that runs too old a release: "+step, details...)
 }

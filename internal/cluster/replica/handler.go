@@ -33,7 +33,7 @@ func (n *Node) hello() link.Hello {
 }
 
 // Admit rejects nodes of other clusters, unknown keys, cloned directories and restored copies [S8], and
-// nodes that have reported an outdated format level.
+// nodes of an outdated release.
 func (h *handler) Admit(p link.Hello) error {
 	n := (*Node)(h)
 	self := n.self.get()
@@ -62,6 +62,9 @@ func (h *handler) Admit(p link.Hello) error {
 			return fmt.Errorf("peer at %s belongs to a recovered cluster, which has replaced the cluster of node %s: move the store directory of %s away, and restart the node that used that directory", p.Address, n.cfg.MemberName, n.cfg.MemberName)
 		}
 		return fmt.Errorf("peer at %s belongs to cluster %x, but this node belongs to cluster %x: their stores cannot be merged, so only one can be kept", p.Address, p.Cluster, self.Cluster)
+	}
+	if p.Proof.Key.IsZero() {
+		return n.refuseKeyless(p)
 	}
 	if err := n.checkKey(p); err != nil {
 		return err
@@ -173,12 +176,11 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 		}
 	case kindReport:
 		r, err := decodeReport(payload)
-		hasLevel := err == nil || errors.Is(err, errShortReport)
 		switch {
-		case hasLevel && n.isOutdated(r.Reads):
-			n.refuseOutdated(peer, r.Reads)
 		case err != nil:
 			n.log.Warn("Dropped an invalid status report", "peer", idText(peer), "error", err)
+		case n.isOutdated(r.Reads):
+			n.refuseOutdated(peer, r.Reads)
 		default:
 			n.handleReport(peer, r)
 		}

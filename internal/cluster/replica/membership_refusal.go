@@ -32,10 +32,12 @@ type refusals struct {
 
 	applicants map[nodekey.Public]refusal // nodes whose keys are unknown
 	members    map[ID]refusal             // members of a cluster that this empty node has met without getting a link
+	keyless    map[ID]refusal             // nodes of a release without keys
 }
 
 func (r *refusals) init() {
 	r.foreign, r.applicants, r.members = make(map[ID]refusal), make(map[nodekey.Public]refusal), make(map[ID]refusal)
+	r.keyless = make(map[ID]refusal)
 }
 
 type refusal struct {

@@ -73,13 +73,18 @@ func (l *loop) checkOneWay() {
 }
 
 // withInboundMembers adds the cluster members that have connected to this empty node in one
-// direction, or have refused its key. They prove that a cluster exists. The node does not dial them
+// direction, have refused its key, or run too old a release. They prove that a cluster exists. The node does not dial them
 // back, because it could join an unrelated cluster that once had a member at this address. n.mu must be held.
 func (n *Node) withInboundMembers(peers []PeerStatus) []PeerStatus {
 	in, _ := n.mesh.Half()
 	maps.DeleteFunc(n.mu.refusals.members, func(_ ID, r refusal) bool { return !r.current() })
 	for _, r := range n.mu.refusals.members {
 		in = append(in, r.peer)
+	}
+	for _, r := range n.mu.refusals.keyless {
+		if r.current() {
+			in = append(in, r.peer)
+		}
 	}
 	for _, hello := range in {
 		if p := (&peer{hello: hello}).status(hello.ID); p.Founded {

@@ -3,7 +3,6 @@ package replica
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
@@ -75,10 +74,7 @@ const spaceUnknown = math.MaxInt64
 
 const reportFormat = 1
 
-var (
-	errReport      = errors.New("malformed report")
-	errShortReport = fmt.Errorf("%w: it ends early", errReport)
-)
+var errReport = errors.New("malformed report")
 
 func (r *report) encode() []byte {
 	b := []byte{kindReport, reportFormat, byte(r.Role)}
@@ -107,8 +103,7 @@ func (r *report) encode() []byte {
 	return appendText(b, r.Obstacle)
 }
 
-// decodeReport ignores the fields that a later version appends. With errShortReport, it returns the
-// fields that p has, because a node with an outdated format level sends fewer.
+// decodeReport ignores the fields that a later version appends.
 func decodeReport(p []byte) (report, error) {
 	if len(p) < 3 || p[0] != kindReport || p[1] != reportFormat || Role(p[2]) > Learner {
 		return report{}, errReport
@@ -133,12 +128,9 @@ func decodeReport(p []byte) (report, error) {
 	r.Lost = Position{d.Uvarint(), wal.Index(d.Uvarint())}
 	r.Flush, r.RoundTrip = time.Duration(min(d.Uvarint(), uint64(time.Hour))), time.Duration(min(d.Uvarint(), uint64(leaseDuration)))
 	r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
-	r.Edge.Discarded = d.Uvarint()
-	if len(d.B) > 0 { // the field is optional
-		r.Obstacle = d.Text()
-	}
+	r.Edge.Discarded, r.Obstacle = d.Uvarint(), d.Text()
 	if d.Bad {
-		return r, errShortReport
+		return report{}, errReport
 	}
 	return r, nil
 }

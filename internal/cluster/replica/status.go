@@ -87,7 +87,6 @@ type PeerStatus struct {
 	Address    string
 	Key        nodekey.Public
 	Up         bool          // connected in both directions
-	Encrypted  bool          // both connections use TLS
 	Heard      time.Duration // time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
 	Reported   bool          // the peer has sent a report, so the fields below are valid
 	LastTerm   uint64
@@ -188,7 +187,7 @@ func (n *Node) Status() Status {
 	n.addAdmissionLocked(&s)
 	for i := range s.Peers {
 		p := &s.Peers[i]
-		p.Heard, p.Encrypted = n.mesh.Heard(p.ID), n.mesh.Encrypted(p.ID)
+		p.Heard = n.mesh.Heard(p.ID)
 	}
 	if s.Empty && n.mesh != nil {
 		s.Peers = n.withInboundMembers(s.Peers)

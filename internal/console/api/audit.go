@@ -78,8 +78,8 @@ func (c *call) clusterAudit(q model.AuditSearch) (AuditRecords, error) {
 	}
 	out, pages := AuditRecords{Items: []audit.Entry{}, Silent: at.Silent}, map[string]audit.Page{}
 	for _, a := range model.AskEach(c.Context(), c.s.Model, slices.Sorted(maps.Keys(at.Before)), path, own) {
-		if err := cmp.Or(a.Err, checkAuditPositions(a.Value)); err != nil {
-			out.Silent[a.Member] = strings.TrimPrefix(err.Error(), model.ErrUnavailable.Error()+": ")
+		if a.Err != nil {
+			out.Silent[a.Member] = strings.TrimPrefix(a.Err.Error(), model.ErrUnavailable.Error()+": ")
 			continue
 		}
 		pages[a.Member] = audit.Page{Records: a.Value.Items, Next: a.Value.Next, Reached: a.Value.Reached}

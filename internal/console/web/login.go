@@ -136,11 +136,7 @@ func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, ca
 func (s *Server) verifyLogin(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k cachedLogin, cause error) {
 	k.guard, k.realm = guard, realm
 	if name == GeneratedUser && s.cfg.Generated(password) {
-		k = generatedAdmin
-		if s.cfg.Mixed != nil && s.cfg.Mixed() {
-			k.user.Record = recordOf04(guard, realm)
-		}
-		return k, nil
+		return generatedAdmin, nil
 	}
 	a := access.Attempt{User: name, Password: password, Suspect: s.logins.failures.Suspect(r.RemoteAddr, now), Gone: r.Context().Done()}
 	cause = errLogin

@@ -264,13 +264,8 @@ func TestPagesFindMessages(t *testing.T) {
 // During an upgrade, a slave serves its new pages, and the master lacks some of their routes.
 func TestPagesTellAnOlderMasterFromAMissingQueue(t *testing.T) {
 	page := openMessaging(t, nil)
-	page.Call("/queues", `{"name": "orders"}`)
-	page.Call("/queues/orders/messages", `{"text": "pending"}`)
-	page.Run(`{ const send = fetch; fetch = (url, init) => send(url.replace(/\/producers|\/bin\/1\/messages/, "/unknown"), init) }`)
+	page.Run(`{ const send = fetch; fetch = (url, init) => send(url.replace(/\/bin\/1\/messages/, "/unknown"), init) }`)
 
-	page.open("#/queues/orders")
-	page.bodies("pending")
-	page.Until(`document.querySelector(".producers").hidden && !document.querySelector(".missing-subject")`)
 	page.open("#/bin/1")
 	page.See("#notice", "until the master is upgraded")
 	page.Absent(".missing-subject")

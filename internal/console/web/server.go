@@ -46,8 +46,6 @@ type Config struct {
 
 	// Generated reports whether a password is that of the generated login. nil accepts none.
 	Generated func(password string) bool
-	// Mixed reports whether the cluster may have nodes of release 0.4. nil means that it has none.
-	Mixed func() bool
 
 	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil means none
 	// LatestPolicy returns the restrictions that the files had when the users were last reloaded. They apply in

@@ -103,8 +103,9 @@ const batchMagic = 0xB7
 // peers, and the master records it in the log; see Batch.Level.
 const FormatLevel = 8
 
-// PreviousLevel is the format level of the previous release, which is the lowest that a peer may have.
-const PreviousLevel = 7
+// PreviousLevel is the format level of the previous release, which is the lowest that a peer may have. It
+// equals FormatLevel until this release adds a format.
+const PreviousLevel = 8
 
 // The versions of a batch. Each is the format level that its operations need.
 const (

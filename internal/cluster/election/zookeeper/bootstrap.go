@@ -210,7 +210,7 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) membership.Foundi
 	for i := range r.members {
 		m := &r.members[i]
 		order, _ := strconv.ParseUint(m.sequence, 10, 64)
-		key, _ := nodekey.Parse(m.Key) // a node of the previous release has none
+		key, _ := nodekey.Parse(m.Key) // only an empty node publishes its key
 		p := membership.Participant{
 			MemberName: m.MemberName, ID: uint64(m.node()), Address: m.Link, Key: key,
 			Empty: m.State == stateEmpty, Founded: m.bootstrapped(), Order: order,

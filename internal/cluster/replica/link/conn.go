@@ -14,16 +14,16 @@ var errHandshakeTooLong = fmt.Errorf("the peer sent more than %d bytes before au
 
 // A conn is a connection between two nodes.
 type conn struct {
-	net.Conn // TLS on top of socket, or socket itself for a peer of the previous release
+	net.Conn // TLS on top of socket, or socket itself before the TLS handshake
 	socket   *socket
-	mode     mode
+	mode     mode   // empty before the TLS handshake
 	nonces   []byte // the result of exchange
 }
 
 // plainConn returns a connection on which TLS has not begun.
 func plainConn(raw net.Conn) *conn {
 	s := &socket{Conn: raw, left: -1}
-	return &conn{Conn: s, socket: s, mode: unencrypted}
+	return &conn{Conn: s, socket: s}
 }
 
 // Close closes the connection without a TLS close alert, which would wait for a peer that does not read.
@@ -31,9 +31,6 @@ func (c *conn) Close() error { return c.socket.Close() }
 
 // state returns the state of the TLS connection, which must exist.
 func (c *conn) state() tls.ConnectionState { return c.Conn.(*tls.Conn).ConnectionState() }
-
-// keyed reports whether both ends prove their keys in the handshake.
-func (c *conn) keyed() bool { return c.mode != unencrypted && c.state().NegotiatedProtocol != "" }
 
 // seal encrypts frames and appends the result to records, which the caller must write to the raw
 // connection. The caller thus chooses whether to block, and needs one system call for many records.

@@ -179,13 +179,9 @@ func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 func (m *Mesh) connectPeer(ctx context.Context, addr string) (hello Hello, c *conn, passedOver, err error) {
 	modes := m.modes()
 	hello, c, err = m.connect(ctx, addr, "", modes[0])
-	if len(modes) > 1 && (isRefusedOrTLS(err) || mayLackTLS(err)) {
+	if len(modes) > 1 && isRefusedOrTLS(err) {
 		passedOver = err
 		hello, c, err = m.connect(ctx, addr, "", modes[1])
-	}
-	if slices.Contains(modes, byKey) && mayLackTLS(err) {
-		passedOver = err
-		hello, c, err = m.connect(ctx, addr, "", unencrypted)
 	}
 	if isRefusedOrTLS(err) && isRefusedOrTLS(passedOver) && err.Error() != passedOver.Error() {
 		err = fmt.Errorf("%w; without a certificate: %w", passedOver, err) // the peer may require one
@@ -226,10 +222,8 @@ func (m *Mesh) handshake(raw net.Conn, addr, kind string, how mode) (Hello, *con
 		return Hello{}, nil, err
 	}
 	c := plainConn(raw)
-	if how != unencrypted {
-		if err := m.secure(c, addr, how); err != nil {
-			return Hello{}, nil, err
-		}
+	if err := m.secure(c, addr, how); err != nil {
+		return Hello{}, nil, err
 	}
 	hello, err := m.dialHandshake(c, kind)
 	return hello, c, explainAlert(err)

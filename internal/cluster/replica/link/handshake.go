@@ -153,7 +153,13 @@ func (m *Mesh) admit(peer Hello) error {
 		}
 		return fmt.Errorf("%w at %s: a store directory was copied; empty the copy, and that node will resynchronize", errCopy, peer.Address)
 	}
-	return m.cfg.Handler.Admit(peer)
+	if err := m.cfg.Handler.Admit(peer); err != nil {
+		return err
+	}
+	if peer.Proof.Key.IsZero() {
+		return errKeyless
+	}
+	return nil
 }
 
 var (
@@ -173,7 +179,6 @@ func exchange(c *conn, dialed bool) ([]byte, error) {
 	if _, err := rand.Read(local[len(magic):]); err != nil {
 		return nil, err
 	}
-	markNonce(c, local[len(magic):])
 	if dialed {
 		if _, err := c.Write(local); err != nil {
 			return nil, err

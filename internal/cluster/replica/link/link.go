@@ -58,7 +58,7 @@ const (
 // the order in which they were sent.
 type Handler interface {
 	// Admit rejects a peer by returning an error. The error text is sent to the peer. Admit is also
-	// called for a peer that has rejected this node.
+	// called for a peer that has rejected this node, and for a keyless peer, which is refused in any case.
 	Admit(peer Hello) error
 	Up(peer Hello)
 	Down(peer ID, err error)

@@ -228,7 +228,7 @@ func TestOtherVersion(t *testing.T) {
 	if len(announced) != len(magic)+nonceSize || string(announced[:len(magic)]) != magic {
 		t.Errorf("the dialer received %q, %v", announced, err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := tls.Listen("tcp", "127.0.0.1:0", a.keyConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -242,7 +242,7 @@ func TestOtherVersion(t *testing.T) {
 		_, _ = c.Write(append([]byte("QUORATE1"), make([]byte, nonceSize)...))
 		_, _ = io.Copy(io.Discard, c)
 	}()
-	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", unencrypted); !errors.Is(err, ErrProtocol) {
+	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", byKey); !errors.Is(err, ErrProtocol) {
 		t.Errorf("an older node: %v", err)
 	}
 }

@@ -255,12 +255,6 @@ func (m *Mesh) Heard(id ID) time.Duration {
 	return forever
 }
 
-// Encrypted reports whether the link to a peer is up and uses TLS in both directions.
-func (m *Mesh) Encrypted(id ID) bool {
-	p := m.lookup(id)
-	return p != nil && p.encrypted()
-}
-
 // UpdateSelf sends all peers the new results of Config.Self and Config.Papers. The ID and the incarnation must not
 // change.
 func (m *Mesh) UpdateSelf() {

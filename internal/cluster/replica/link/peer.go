@@ -204,12 +204,6 @@ func (p *peer) dialed() (addr string, how mode, ok bool) {
 	return p.out.addr, p.out.conn.mode, true
 }
 
-func (p *peer) encrypted() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.up && p.in.conn.mode != unencrypted && p.out.conn.mode != unencrypted
-}
-
 func (p *peer) silence(now time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -3,6 +3,7 @@ package link
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/tls"
 	"errors"
 	"slices"
 
@@ -12,7 +13,7 @@ import (
 // A Proof is what a peer has proved about itself in the handshake. Handler.Admit decides whether
 // that is enough.
 type Proof struct {
-	Key      nodekey.Public // the peer has the private key; zero for a peer of the previous release
+	Key      nodekey.Public // the peer has the private key; zero for a keyless peer, which the mesh never admits
 	Approved bool           // the peer has this node's token, or a certificate that this node trusts
 	Kin      bool           // the peer has the same Papers.Secret as this node, and it is not zero
 	Vouchers string         // the peer's Papers.Vouchers, which this package does not verify
@@ -80,9 +81,10 @@ func kinship(secret [32]byte, challenge []byte) []byte {
 // channelBinding returns keying material that only the two ends of a TLS connection know [RFC 5705].
 // A proof that covers it defeats a man in the middle, even one with valid certificates.
 func channelBinding(c *conn) ([]byte, error) {
-	if c.mode == unencrypted {
+	secure, ok := c.Conn.(*tls.Conn)
+	if !ok { // a keyless peer, which is about to be refused
 		return nil, nil
 	}
-	state := c.state()
+	state := secure.ConnectionState()
 	return state.ExportKeyingMaterial("EXPORTER-quorate-link", nil, 32)
 }

@@ -2,10 +2,7 @@ package link
 
 import (
 	"bytes"
-	"context"
 	"errors"
-	"io"
-	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,38 +74,4 @@ func TestProofBelongsToItsConnection(t *testing.T) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
-}
-
-// A withoutTLS is a network on which somebody breaks every TLS handshake.
-type withoutTLS struct{ Network }
-
-func (n withoutTLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := n.Network.Dial(ctx, addr)
-	return &cutAtTLS{Conn: c}, err
-}
-
-type cutAtTLS struct {
-	net.Conn
-	written bool
-}
-
-func (c *cutAtTLS) Write(b []byte) (int, error) {
-	if !c.written && b[0] == handshakeRecord {
-		return 0, io.EOF
-	}
-	c.written = true
-	return c.Conn.Write(b)
-}
-
-func TestNoDowngrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := memnet.New(1)
-		a, b := joinBy(t, withoutTLS{n.Host("a")}, "a", 1, 1, "b:1"), joinBy(t, withoutTLS{n.Host("b")}, "b", 2, 1, "a:1")
-		time.Sleep(10 * time.Second)
-		if len(a.seen("up")) != 0 || a.lines.count(errDowngrade.Error()) == 0 {
-			t.Errorf("the nodes fell back to an unencrypted link, or did not try:\n%s", a.lines.all())
-		}
-		a.leave(t)
-		b.leave(t)
-	})
 }

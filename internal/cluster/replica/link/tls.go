@@ -30,6 +30,7 @@ const (
 const handshakeRecord = 0x16
 
 var (
+	errClosedOnTLS        = errors.New("the peer closed the connection at the start of the TLS handshake")
 	errNoCertificateHere  = errors.New(`the peer uses certificates, but this node does not: give all nodes bind="ssl://…"`)
 	errNoCertificateThere = errors.New(`this node uses certificates, but the peer does not: give all nodes bind="ssl://…"`)
 )
@@ -125,10 +126,10 @@ func (m *Mesh) secure(c *conn, addr string, how mode) error {
 	header, badHeader := errors.AsType[tls.RecordHeaderError](err)
 	answeredInPlain := badHeader && string(header.RecordHeader[:]) == magic[:len(header.RecordHeader)]
 	switch {
-	case how == byKey && (answeredInPlain || err == nil && !c.keyed()):
-		return errKeyless
-	case err == nil:
+	case err == nil && c.keyed():
 		return nil
+	case err == nil, answeredInPlain && how == byKey:
+		return errKeyless
 	case answeredInPlain:
 		return errTLS{errNoCertificateThere}
 	case errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
@@ -176,8 +177,6 @@ func (m *Mesh) checkCertificate(c *conn, peer Hello) error {
 func (m *Mesh) logEncryption(out *outbound, passedOver error) {
 	log := m.cfg.Log.With("to", out.addr, "node", out.hello.MemberName)
 	switch {
-	case out.conn.mode == unencrypted:
-		log.Warn("Replication connection is not encrypted", "reason", reason(passedOver))
 	case passedOver != nil:
 		log.Warn("Replication connection is encrypted, but uses no certificate", "reason", reason(passedOver))
 	case out.conn.mode == byCertificate:

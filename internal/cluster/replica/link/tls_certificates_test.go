@@ -101,7 +101,7 @@ func TestTLSCombinations(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				for m, peer := range map[*member]ID{a: 2, b: 1} {
 					got := none
-					if p := m.Peers(); len(p) == 1 && m.Encrypted(peer) {
+					if p := m.Peers(); len(p) == 1 && p[0].ID == peer {
 						got = map[bool]string{false: keys, true: certificates}[p[0].Proof.Approved]
 					}
 					if got != c.want {
@@ -187,7 +187,7 @@ func TestRenewal(t *testing.T) {
 		}
 		n.Reset("a", "b")
 		time.Sleep(time.Second)
-		if !a.Encrypted(2) || a.lines.count("CN=second certificate") != 1 {
+		if len(a.Peers()) != 1 || a.lines.count("CN=second certificate") != 1 {
 			t.Errorf("the new certificate is not used:\n%s", a.lines.all())
 		}
 		a.leave(t)

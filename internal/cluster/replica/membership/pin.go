@@ -28,6 +28,28 @@ func pin(t *Table, v View) Action {
 	return Action{Kind: Repin, Trust: next, Old: v.Self.ID, Why: strings.Join(reasons, "; ")}
 }
 
+// firstPins closes a cluster without a Trust, as soon as all its voters and learners are connected.
+// A store from before release 0.5 has no Trust.
+func firstPins(t *Table, v View) Action {
+	next := Trust{Secret: v.Secret}
+	add := func(id, pinned uint64) bool {
+		p, _ := v.holder(id)
+		next.Pins = append(next.Pins, Pin{Key: p.Key, Node: pinned})
+		return !p.Key.IsZero()
+	}
+	for _, s := range t.Members {
+		if !s.Vacant && !add(s.ID, s.ID) {
+			return Action{}
+		}
+	}
+	for _, id := range v.Learners {
+		if !add(id, 0) {
+			return Action{}
+		}
+	}
+	return Action{Kind: Repin, Trust: next, Old: v.Self.ID, Why: "all members have keys, so the cluster now admits other nodes only after an approval"}
+}
+
 func drawSecret(next *Trust, _ *Table, v *View) string {
 	if next.Secret != [32]byte{} {
 		return ""

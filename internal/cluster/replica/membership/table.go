@@ -25,7 +25,7 @@ type Table struct {
 	Replicas int
 	Members  []Member // exactly Replicas elements
 	Version  uint64   // increases with each change
-	Trust    *Trust   // nil if the cluster admits every node; see upgrade.go
+	Trust    *Trust   // nil if the cluster admits every node; see firstPins
 }
 
 // A Member is a member name and the node that votes under it.

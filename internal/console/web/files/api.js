@@ -16,7 +16,7 @@ const exact = (_, value, context) => (Number.isInteger(value) && !Number.isSafeI
 const segment = (part, i, path) => encodeURIComponent(/^\.\.?$/.test(part) ? `${path[i - 1].slice(0, -1)}://${part}` : part);
 
 /** The status of a request that the master does not know. During an upgrade, the master is older than the pages of a slave. */
-export const needsUpgrade = 501;
+const needsUpgrade = 501;
 
 let halted = false;
 

@@ -26,7 +26,6 @@ export async function download(name, route, query, say) {
   do {
     say(`Downloading: ${count(n)} messages so far …`);
     const page = await get(route, { ...query, whole: true, limit: 1000, after, upTo });
-    if (!page.whole) throw new Error("The master runs an earlier version, which cannot export messages.");
     parts.push(new Blob(page.items.map((/** @type {any} */ m) => JSON.stringify(m) + "\n")));
     missing.push(...omissions(page));
     n += page.items.length;

@@ -1,7 +1,7 @@
 // Who sends to a queue, and how fast.
 
 import { el } from "./dom.js";
-import { get, needsUpgrade } from "./api.js";
+import { get } from "./api.js";
 import { age, bytes, count } from "./format.js";
 import { table } from "./table.js";
 
@@ -35,10 +35,8 @@ export function producerSection(name) {
   const root = el("div", { class: "producers" }, el("h2", {}, "Producers"), producers.root, more);
 
   async function refresh() {
-    /** @type {{items: Producer[], total: number} | null} */
-    const page = await get(["queues", name, "producers"], { limit: shown }).catch((e) => (e.status === needsUpgrade ? null : Promise.reject(e)));
-    root.hidden = !page;
-    if (!page) return;
+    /** @type {{items: Producer[], total: number}} */
+    const page = await get(["queues", name, "producers"], { limit: shown });
     producers.fill(page.items);
     more.hidden = page.total <= shown;
     more.textContent = `These are the ${shown} fastest of ${count(page.total)} producers.`;

@@ -18,7 +18,7 @@ import { sentence } from "./problem.js";
  * @property {string} [restorer] the role that can undo the request; the default is operator
  */
 
-/** @typedef {{permanent?: boolean, bin?: string[]}} Fate of the messages; release 0.4 does not report it */
+/** @typedef {{permanent?: boolean, bin?: string[]}} Fate of the messages */
 /** @typedef {(fate?: Fate) => {text: string, link?: {label: string, href: string}}} Undo describes the undo for the report */
 
 /** @type {(permanent: boolean, restorer?: string) => string} */
@@ -32,7 +32,7 @@ function undoText(permanent, restorer = "operator") {
  * If more arrive meanwhile, it asks again, but only once, because a queue may never stop growing.
  * @param {string} title
  * @param {Removal} request
- * @returns {Promise<{query: Record<string, any>, messages: number, undo: Undo} | null>}
+ * @returns {Promise<{query: Record<string, any>, undo: Undo} | null>}
  */
 export async function confirmRemoval(title, { method, path, query = {}, body, action, text = "", restorer }) {
   let refusal = "The bin is disabled.";
@@ -58,7 +58,7 @@ export async function confirmRemoval(title, { method, path, query = {}, body, ac
     text: undoText(permanent, restorer) + (bin.length ? ` Its entry is ${bin.join(" and ")}.` : ""),
     link: permanent ? undefined : { label: "Open the bin", href: to(["bin"]) },
   });
-  return { query, messages: now.expected.done, undo };
+  return { query, undo };
 }
 
 /**
@@ -72,8 +72,8 @@ export const discard = (root, subject, request) => act(root, async () => {
   if (!confirmed) return null;
   const answer = await call(request.method, request.path, { query: confirmed.query });
   if (request.next) location.hash = request.next;
-  const title = `${request.action}d ${subject}`, taken = answer?.done ?? confirmed.messages; // release 0.4 reports no count
-  if (!taken) return { title, text: "It had no messages." };
-  const { text, link } = confirmed.undo(answer ?? {});
-  return { title, text: `This removed ${counted(taken, "message")}. ${text}`, link };
+  const title = `${request.action}d ${subject}`;
+  if (!answer.done) return { title, text: "It had no messages." };
+  const { text, link } = confirmed.undo(answer);
+  return { title, text: `This removed ${counted(answer.done, "message")}. ${text}`, link };
 });

@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/internal/console/api"
 )
 
-// A cluster from release 0.4 is open until all its members have been upgraded. Without a securityToken,
-// any host can then pose as a member, and so read and write the log. It must not also get a node's
-// configuration, files or paths, or vouch for users as an edge.
+// A store from before release 0.5 has no pinned keys, so its cluster is open until all members have connected.
+// Without a securityToken, any host can then pose as a member, and so read and write the log. It must not also
+// get a node's configuration, files, paths or console password, or vouch for users as an edge.
 
 // isOpen reports whether any host can connect to this node as a peer.
 func (n *Node) isOpen() bool { return n.cfg.Store.SecurityToken == "" && !n.replica.HasPins() }
@@ -46,19 +46,19 @@ func (n *Node) restrictedWhileOpen(h http.Handler) http.Handler {
 func (n *Node) openClusterNotes(st *replica.Status) []string {
 	var waiting []string
 	for _, m := range members(*st) {
-		upgraded := func(p replica.PeerStatus) bool { return p.Up && p.MemberName == m.MemberName && !p.Key.IsZero() }
-		if m.MemberName != st.MemberName && !m.Vacant && !slices.ContainsFunc(st.Peers, upgraded) {
+		connected := func(p replica.PeerStatus) bool { return p.Up && p.MemberName == m.MemberName }
+		if m.MemberName != st.MemberName && !m.Vacant && !slices.ContainsFunc(st.Peers, connected) {
 			waiting = append(waiting, m.MemberName)
 		}
 	}
 	if waiting == nil {
 		return nil
 	}
-	return []string{"the cluster pins its members' keys and requires encrypted replication once these members are upgraded and running: " + strings.Join(waiting, ", ")}
+	return []string{"the cluster pins its members' keys once these members are upgraded and running: " + strings.Join(waiting, ", ")}
 }
 
-// tokenlessPaths begin the routes that concern only messages, clients and membership.
-var tokenlessPaths = strings.Fields(`/members
+// tokenlessPaths begin the routes that concern only messages and clients.
+var tokenlessPaths = strings.Fields(`
 	/api/v1/destinations /api/v1/queues /api/v1/topics /api/v1/subscriptions /api/v1/subscription /api/v1/messages
 	/api/v1/consumers /api/v1/connections /api/v1/scheduled /api/v1/bin /api/v1/transactions /api/v1/preview
 	/api/v1/trace /api/v1/reasons /api/v1/cluster/history /api/v1/copies /api/v1/log /api/v1/replays`)
@@ -71,7 +71,7 @@ func tokenless(self func() string, h http.Handler) http.Handler {
 			serveRedacted(w, r, h, redactStatus)
 		case path == "/api/v1/overview":
 			serveRedacted(w, r, h, redactOverview)
-		case slices.ContainsFunc(tokenlessPaths, func(p string) bool { return strings.HasPrefix(path+"/", p+"/") }):
+		case path == "/members", slices.ContainsFunc(tokenlessPaths, func(p string) bool { return strings.HasPrefix(path+"/", p+"/") }):
 			h.ServeHTTP(w, r)
 		default:
 			w.Header().Set("Content-Type", "application/json")
