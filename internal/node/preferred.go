@@ -87,7 +87,7 @@ func (n *Node) addPreference(s *console.Status, st *replica.Status) {
 	}
 }
 
-// namesNoMember reports whether the setting store.preferred is a name that the membership table
+// namesNoMember reports whether the setting store.preferred is a name that the member table
 // lacks. With ZooKeeper, the configuration does not list the members, so its check cannot tell.
 func namesNoMember(preferred string, table *membership.Table) bool {
 	if table == nil || !strings.Contains(preferred, ":") { // the values true and false have no port

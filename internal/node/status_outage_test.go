@@ -25,7 +25,7 @@ func TestOutage(t *testing.T) {
 	}{
 		"this node has failed": {replica.Status{ID: 1, Founded: true, Table: table, Failed: errDiskShortage},
 			[]string{"This node cannot serve clients: this node has failed"}},
-		"the master refuses this node": {replica.Status{ID: 20, Refused: "no seat is free"},
+		"the master refuses this node": {replica.Status{ID: 20, Refused: "no member is vacant"},
 			[]string{"This node cannot serve clients: the master refuses"}},
 		"two nodes are down": {replica.Status{ID: 1, Founded: true, Table: table},
 			[]string{"2 of 3 nodes are needed, missing: b:1, c:1"}},

@@ -11,7 +11,7 @@
  *     Look        membership.Found with the driver's input
  *     Claim       zookeeper Driver.claim, or replica Node.FoundAll
  *     Take        loop.bootstrap
- *     Drag        the snapshot that a leader sends to a node in its membership table
+ *     Drag        the snapshot that a leader sends to a node in its member table
  *     Admit       membership.Decide, with adding the learner and promoting it as one step
  *     Renew       zookeeper Driver.createRecord on a member, or on an empty node that has seen the record
  *

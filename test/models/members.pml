@@ -22,7 +22,7 @@
  * one), crashes that keep the disk (raft's state is flushed first, so a restart is a pause), the entry that adds a
  * learner (a learner has no vote, so it is only a copy), and names. Terms and log are bounded, and one disk may be lost.
  *
- * Properties: a new master has every committed entry. No two nodes commit different entries. Every membership table has
+ * Properties: a new master has every committed entry. No two nodes commit different entries. Every member table has
  * three voters, and the two that stay form a quorum. A voter that is only restarting is not replaced.
  */
 #ifndef TERMS
@@ -94,7 +94,7 @@ inline grant(q) {
 	fi
 }
 
-/* tables derives the membership table from the entries that node p has applied. */
+/* tables derives the member table from the entries that node p has applied. */
 inline tables(p) {
 	in[p] = 7; out[p] = 0;
 	for (k : 0 .. done[p] - 1) {

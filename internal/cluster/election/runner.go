@@ -118,7 +118,7 @@ func (w *runner) logReason(st *replica.Status, d *Decision) {
 	w.loggedWaiting = d.AwaitsPositions || w.loggedWaiting && st.Leader == 0
 }
 
-// nodeName returns a node's name in the membership table, or its ID if it is not in the table.
+// nodeName returns a node's name in the member table, or its ID if it is not in the table.
 func nodeName(st *replica.Status, id replica.ID) string {
 	if st.Table != nil {
 		for _, s := range st.Table.Members {

@@ -160,8 +160,8 @@ func (n *Node) applicantsLocked() (all []link.Hello) {
 	return all
 }
 
-// seatApplicants lists the applicants for package seat.
-func (n *Node) seatApplicants() (all []membership.Peer) {
+// applicantPeers lists the applicants for package membership.
+func (n *Node) applicantPeers() (all []membership.Peer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, p := range n.applicantsLocked() {

@@ -19,7 +19,7 @@ func withoutToken(t *testing.T, spare int, f func(t *testing.T, c *cluster, spar
 	t.Helper()
 	inCluster(t, 3+spare, func(t *testing.T, c *cluster) {
 		all := c.hosts
-		c.token, c.seats, c.hosts = "", 3, all[:3]
+		c.token, c.size, c.hosts = "", 3, all[:3]
 		c.bootstrap()
 		c.hosts = all
 		for _, h := range all[:3] {
@@ -51,7 +51,7 @@ func (c *cluster) approve(h *host) {
 	}
 }
 
-func (c *cluster) waitForSeat(h *host) {
+func (c *cluster) waitUntilMember(h *host) {
 	c.t.Helper()
 	c.eventually(h.name+" is a voter with a pinned key", func() bool {
 		t := c.leader().node.Table()
@@ -82,7 +82,7 @@ func TestNewDiskNeedsApproval(t *testing.T) {
 			t.Errorf("approval on a slave: %v", err)
 		}
 		c.approve(h)
-		c.waitForSeat(h)
+		c.waitUntilMember(h)
 		c.converge()
 
 		h.close()
@@ -108,7 +108,7 @@ func TestKeySurvives(t *testing.T) {
 				h.close()
 				lose(h)
 				h.start()
-				c.waitForSeat(h)
+				c.waitUntilMember(h)
 				c.converge()
 				if h.node.Key().Public() != key || h.lines.has("lacks the secret") {
 					t.Error("the node has a new key, or was refused")
@@ -124,7 +124,7 @@ func TestTokenApproves(t *testing.T) {
 		h.close()
 		h.wipe()
 		h.start()
-		c.waitForSeat(h)
+		c.waitUntilMember(h)
 		c.token = "" // the pins suffice
 		for _, h := range c.hosts {
 			h.restart()
@@ -150,12 +150,12 @@ func TestApprovalIsWithdrawn(t *testing.T) {
 	})
 }
 
-// A seat that the bootstrap left vacant admits one node, for an hour.
-func TestVacantSeat(t *testing.T) {
+// For an hour after the bootstrap, one node can join as a vacant member without an approval.
+func TestVacantMember(t *testing.T) {
 	for name, late := range map[string]bool{"in time": false, "too late": true} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 4, func(t *testing.T, c *cluster) {
-				c.token, c.seats = "", 3
+				c.token, c.size = "", 3
 				c.hosts[0].start()
 				c.hosts[1].start()
 				table, _ := membership.Decode(c.table(c.hosts[:2]...))
@@ -178,7 +178,7 @@ func TestVacantSeat(t *testing.T) {
 					}
 					return st.Leader != 0
 				})
-				c.waitForSeat(c.hosts[2])
+				c.waitUntilMember(c.hosts[2])
 				c.hosts[2].close()
 				c.hosts[3].start()
 				c.wantShutOut(c.hosts[3])
@@ -298,7 +298,7 @@ func TestStoreWithoutTheSecret(t *testing.T) {
 // A cluster from before release 0.5 pins its keys when all members are connected, and drops other peers then.
 func TestOpenClusterCloses(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		c.token, c.seats = "", 3
+		c.token, c.size = "", 3
 		for _, h := range c.hosts {
 			h.start()
 		}
@@ -326,7 +326,7 @@ func TestOpenClusterCloses(t *testing.T) {
 func TestRestoreBesideFencesNobody(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		test := c.hosts[3]
-		c.seats, c.hosts = 3, c.hosts[:3]
+		c.size, c.hosts = 3, c.hosts[:3]
 		c.bootstrap()
 		c.confirm(5)
 		c.converge()

@@ -16,7 +16,7 @@ import (
 )
 
 // Every voter of a new cluster starts from the same state, as if an entry with index 1 and term 1
-// had set the seat table.
+// had set the member table.
 const (
 	bootstrapIndex wal.Index = 1
 	bootstrapTerm  uint64    = 1

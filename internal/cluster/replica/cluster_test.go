@@ -135,7 +135,7 @@ type cluster struct {
 	checker *checker
 	hosts   []*host
 	rng     *rand.Rand
-	seats   int
+	size    int
 	token   string
 	count   int
 	lost    *host // the host that most recently lost its disk
@@ -143,7 +143,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, seed uint64, hosts int) *cluster {
-	c := &cluster{t: t, net: memnet.New(seed), checker: newChecker(), rng: rand.New(rand.NewPCG(seed, 2)), seats: hosts, token: "secret"}
+	c := &cluster{t: t, net: memnet.New(seed), checker: newChecker(), rng: rand.New(rand.NewPCG(seed, 2)), size: hosts, token: "secret"}
 	for i := range hosts {
 		c.hosts = append(c.hosts, &host{c: c, name: fmt.Sprintf("h%d", i), mem: memdisk.New(), lines: &lines{}})
 	}
@@ -182,7 +182,7 @@ func (h *host) open() error {
 		level = slog.LevelDebug
 	}
 	cfg := Config{
-		Dir: "/node", FS: h.mem.WithFaults(errorfs.InjectorFunc(h.disk.inject)), MemberName: h.name, Replicas: h.c.seats, Token: h.c.token,
+		Dir: "/node", FS: h.mem.WithFaults(errorfs.InjectorFunc(h.disk.inject)), MemberName: h.name, Replicas: h.c.size, Token: h.c.token,
 		Bind: h.name + ":1", Network: h.c.net.Host(h.name), Machine: m,
 		Logger: slog.New(slog.NewTextHandler(h.lines, &slog.HandlerOptions{Level: level})).With("host", h.name),
 	}
@@ -294,16 +294,16 @@ func (c *cluster) closeAll() {
 	}
 }
 
-// table returns a bootstrap table for the given running hosts. The remaining seats are vacant.
+// table returns a bootstrap table for the given running hosts. The remaining members are vacant.
 func (c *cluster) table(hosts ...*host) []byte {
-	t := &membership.Table{Cluster: [16]byte{1, 2, 3}, Replicas: c.seats, Version: 1}
+	t := &membership.Table{Cluster: [16]byte{1, 2, 3}, Replicas: c.size, Version: 1}
 	for _, h := range hosts {
 		t.Members = append(t.Members, membership.Member{Name: h.name, ID: uint64(h.node.Status().ID), Address: h.name + ":1", Incarnation: 1})
 	}
-	for i := len(hosts); i < c.seats; i++ {
+	for i := len(hosts); i < c.size; i++ {
 		t.Members = append(t.Members, membership.Member{Name: fmt.Sprintf("vacant%d", i), ID: c.rng.Uint64(), Vacant: true})
 	}
-	t.Trust = &membership.Trust{Secret: [32]byte{4}, Openings: c.seats - len(hosts), OpenUntil: time.Now().Add(membership.OpenTime).Unix()}
+	t.Trust = &membership.Trust{Secret: [32]byte{4}, Openings: c.size - len(hosts), OpenUntil: time.Now().Add(membership.OpenTime).Unix()}
 	for _, h := range hosts {
 		t.Trust.Pins = append(t.Trust.Pins, membership.Pin{Key: h.node.Key().Public(), Node: uint64(h.node.Status().ID)})
 	}

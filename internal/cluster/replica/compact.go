@@ -82,7 +82,7 @@ func (l *loop) retention() (all, catchingUp wal.Index) {
 	return 0, 0
 }
 
-// slowest returns the lowest index that any member has reached. It ignores vacant seats, and empty
+// slowest returns the lowest index that any member has reached. It ignores vacant members, and empty
 // learners, which start from a snapshot.
 func (l *loop) slowest() wal.Index {
 	low := noIndex

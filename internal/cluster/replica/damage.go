@@ -133,7 +133,7 @@ func (l *loop) resetProgress(rejection *pb.Message) {
 	if pr.Match == 0 || rejection.GetIndex() > pr.Match {
 		return
 	}
-	l.n.log.Warn("A slave has lost entries that it had acknowledged: sending them again", "node", l.n.seatOf(ID(id)))
+	l.n.log.Warn("A slave has lost entries that it had acknowledged: sending them again", "node", l.n.peerName(ID(id)))
 	if len(l.conf.GetVotersOutgoing()) > 0 { // a joint configuration permits no other change
 		l.stepDown()
 		return

@@ -75,7 +75,7 @@ func TestLostWatermarkDuringResize(t *testing.T) {
 					for _, h := range c.hosts {
 						h.start()
 					}
-					c.eventually("three seats", func() bool { return seatsOf(h) == 3 && h.node.Status().Joining == 0 })
+					c.eventually("three members", func() bool { return memberCount(h) == 3 && h.node.Status().Joining == 0 })
 				} else {
 					c.bootstrap()
 					h.tweak = func(cfg *Config) { cfg.Replicas = 1 }

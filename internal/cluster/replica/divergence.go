@@ -91,7 +91,7 @@ func (l *loop) handleClaim(from ID, c claim) {
 	case conflict && (leads || c.leader != 0 && l.leader == 0):
 		l.diverge(common)
 	case conflict:
-		l.warnOnce(fmt.Sprintf("The stores of this node and of %s have diverged: they have different committed entries after entry %d", l.n.seatOf(from), common))
+		l.warnOnce(fmt.Sprintf("The stores of this node and of %s have diverged: they have different committed entries after entry %d", l.n.peerName(from), common))
 	case leads:
 		l.agreement.leader, l.agreement.term, l.agreement.history = from, c.term, theirs
 	}

@@ -1,10 +1,9 @@
 // Package replica implements the replicated log. It adds storage, transport and membership to the
 // raft library. A Node keeps a log on disk (package wal), connects to the other nodes over
-// authenticated connections (package link), tracks the cluster's members (package seat), and
+// authenticated connections (package link), tracks the cluster's members (package membership), and
 // applies committed entries to a Machine.
 //
-// A seat is a named voter position in the cluster, and a link is the replication connection between
-// two nodes.
+// A link is the replication connection between two nodes.
 //
 // # Goroutines
 //

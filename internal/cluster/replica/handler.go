@@ -104,7 +104,7 @@ func (h *handler) Up(p link.Hello) {
 	n.inbox.call(func(l *loop) {
 		l.reportDue = true
 		l.sendClaim(p.ID)
-		l.checkSeatName(p)
+		l.checkMemberName(p)
 		l.slaves.up(l, p.ID)
 	})
 }

@@ -47,7 +47,7 @@ type loop struct {
 	resizeReason  string                  // last logged reason why the voter count differs from the configuration
 	hold          string                  // the election driver's reason for not letting the cluster grow
 	held          bool                    // the reason in hold is the only obstacle to growing the cluster
-	released      []string                // seats that an operator released in this term
+	released      []string                // names of the members that an operator has released for replacement in this term
 	approvals     map[nodekey.Public]bool // see membership.View; from this term
 	chosen        bool                    // an operator chose this node's store for a recovery
 	served        bool                    // this node was chosen for a recovery and has served clients since

@@ -14,7 +14,7 @@ import (
 )
 
 // membershipFormat is the version of the membership that the Machine stores with its state. The
-// encoding is: format | length | raft's ConfState | seat table. One entry changes both the
+// encoding is: format | length | raft's ConfState | member table. One entry changes both the
 // ConfState and the table.
 const membershipFormat = 1
 
@@ -93,7 +93,7 @@ func (l *loop) flushChange(index wal.Index) {
 	}})
 }
 
-// tableAfter returns the seat table after cc, and whether cc applies.
+// tableAfter returns the member table after cc, and whether cc applies.
 func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*membership.Table, bool) {
 	joint := len(l.conf.GetVotersOutgoing()) > 0
 	if cc.LeaveJoint() {

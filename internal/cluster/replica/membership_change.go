@@ -19,8 +19,8 @@ import (
 // maxPromotionLag is how many entries a learner may be behind when it is promoted to voter.
 const maxPromotionLag = 256
 
-// decide asks package seat for the next membership change and proposes it. Only the leader does so,
-// one change at a time. The new seat table travels in the context of raft's configuration change
+// decide asks package membership for the next membership change and proposes it. Only the leader does so,
+// one change at a time. The new member table travels in the context of raft's configuration change
 // [M6].
 func (l *loop) decide() {
 	if l.leaderTerm == nil || l.rn == nil || l.leaderTerm.paused || l.table == nil {
@@ -34,18 +34,18 @@ func (l *loop) decide() {
 	self := l.n.self.get()
 	view := membership.View{
 		Self:     membership.Peer{ID: self.ID, MemberName: l.n.cfg.MemberName, Address: l.n.address, Key: l.n.key.Public(), Replicas: l.n.cfg.Replicas},
-		Peers:    l.seatPeers(),
+		Peers:    l.connectedPeers(),
 		Replicas: l.n.cfg.Replicas,
 		Names:    l.n.cfg.Names,
 		Learners: l.conf.GetLearners(),
 		Hold:     l.hold,
 		Chosen:   l.chosen && l.served,
-		Ordered:  l.releasedSeats(),
+		Ordered:  l.releasedMembers(),
 		Gone:     l.downtime,
 		Surplus:  l.n.cfg.Limits.Surplus,
 		Changing: len(l.conf.GetVotersOutgoing()) > 0 || l.confProposed > l.commit,
 
-		Applicants: l.n.seatApplicants(),
+		Applicants: l.n.applicantPeers(),
 		Approvals:  l.pendingApprovals(),
 		Secret:     membership.NewSecret(),
 		Now:        time.Now(),
@@ -70,19 +70,19 @@ func (l *loop) decide() {
 
 // Order marks the named member, which is down, for replacement by the next spare node. The mark
 // lasts until the member reconnects or this node loses leadership.
-func (n *Node) Order(seat string) error {
+func (n *Node) Order(member string) error {
 	return n.do(func(l *loop) error {
 		if l.leaderTerm == nil {
 			return ErrNotLeader
 		}
-		l.released = append(l.released, seat)
+		l.released = append(l.released, member)
 		return nil
 	})
 }
 
-// releasedSeats returns the seats that an operator has released. It first removes the seats whose
-// members have reconnected.
-func (l *loop) releasedSeats() []string {
+// releasedMembers returns the names of the members that Order has marked. It first removes the marks of
+// members that have reconnected.
+func (l *loop) releasedMembers() []string {
 	l.released = slices.DeleteFunc(l.released, func(name string) bool {
 		s := l.table.Named(name)
 		return s == nil || l.downtime(s.ID) == 0
@@ -106,7 +106,7 @@ func (l *loop) noteResize(a membership.Action) {
 	l.resizeReason, l.held = reason, a.Held
 }
 
-// applyAction returns the seat table after an action, and the matching changes to raft's
+// applyAction returns the member table after an action, and the matching changes to raft's
 // configuration. key is the leader's.
 func applyAction(old *membership.Table, a membership.Action, key *nodekey.Key) (*membership.Table, []*pb.ConfChangeSingle) {
 	t := nextTable(old)
@@ -116,7 +116,7 @@ func applyAction(old *membership.Table, a membership.Action, key *nodekey.Key) (
 		s.Learner = a.Peer.ID
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddLearnerNode, a.Peer.ID)}
 	case membership.Swap:
-		*s = membership.Member{Name: seatName(s, a.Peer), ID: a.Peer.ID, Address: a.Peer.Address, Incarnation: a.Peer.Incarnation}
+		*s = membership.Member{Name: nameAfterSwap(s, a.Peer), ID: a.Peer.ID, Address: a.Peer.Address, Incarnation: a.Peer.Incarnation}
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Peer.ID), change(pb.ConfChangeRemoveNode, a.Old)}
 	case membership.DropLearner:
 		s.Learner = 0
@@ -147,16 +147,16 @@ func applyAction(old *membership.Table, a membership.Action, key *nodekey.Key) (
 	return t, changes
 }
 
-// seatName returns the name that seat s gets when p takes it: p's own name, if p has one.
-func seatName(s *membership.Member, p membership.Peer) string {
+// nameAfterSwap returns the name that member s has after p has replaced its voter: p's own name, if p has one.
+func nameAfterSwap(s *membership.Member, p membership.Peer) string {
 	if p.MemberName == "" {
 		return s.Name
 	}
 	return p.MemberName
 }
 
-// seatPeers lists the connected nodes and whether each has caught up.
-func (l *loop) seatPeers() []membership.Peer {
+// connectedPeers lists the connected nodes and whether each has caught up.
+func (l *loop) connectedPeers() []membership.Peer {
 	near := make(map[ID]bool)
 	last := l.n.wal.LastIndex()
 	l.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {

@@ -29,8 +29,8 @@ func (h *host) restart() {
 	h.start()
 }
 
-// When a member's name changes, its seat in the membership table is renamed too. If the member
-// later loses its disk, it returns to that seat without waiting for a replacement timeout.
+// When a member's name changes, the member table records the new name. If the member later loses its
+// disk, it rejoins under that name without waiting for a replacement timeout.
 func TestWipedAfterRenaming(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.configured(3, sameName, c.hosts...)
@@ -41,7 +41,7 @@ func TestWipedAfterRenaming(t *testing.T) {
 			c.eventually("the restarted node has a leader", func() bool { return h.node.Status().Leader != 0 })
 		}
 		lost := others(c, c.leader())[0]
-		c.eventually("the seat has the new name", func() bool {
+		c.eventually("the table has the new name", func() bool {
 			s := c.leader().node.Table().Member(uint64(lost.node.Status().ID))
 			return s.Name == "new-"+lost.name
 		})
@@ -87,11 +87,11 @@ func TestLeaderLostAfterReplacement(t *testing.T) {
 }
 
 // The cluster grows from three to five nodes through a rolling restart, and shrinks to three again.
-// No operator command is needed, and the quorum always matches the current number of seats.
+// No operator command is needed, and the quorum always matches the current number of members.
 func TestResize(t *testing.T) {
 	inCluster(t, 5, func(t *testing.T, c *cluster) {
 		all, three := c.hosts, c.hosts[:3]
-		c.hosts, c.seats = three, 3
+		c.hosts, c.size = three, 3
 		c.configured(3, sameName, three...)
 		c.bootstrap()
 		c.configured(5, sameName, all...)
@@ -102,13 +102,13 @@ func TestResize(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		c.hosts, c.seats = all, 5
+		c.hosts, c.size = all, 5
 		for _, h := range three {
 			h.node.SetAddresses(c.addresses(h))
 		}
 		all[3].start()
 		all[4].start()
-		c.eventually("five seats", func() bool { return seatsOf(all[4]) == 5 && all[4].node.Status().Role == Follower })
+		c.eventually("five members", func() bool { return memberCount(all[4]) == 5 && all[4].node.Status().Role == Follower })
 		c.converge()
 
 		c.configured(3, sameName, three...)
@@ -120,10 +120,10 @@ func TestResize(t *testing.T) {
 			c.eventually("the restarted node has a leader", func() bool { return h.node.Status().Leader != 0 })
 		}
 		<-time.After(30 * time.Second)
-		if n := seatsOf(three[0]); n != 5 {
-			t.Errorf("%d seats after half a minute", n)
+		if n := memberCount(three[0]); n != 5 {
+			t.Errorf("%d members after half a minute", n)
 		}
-		c.eventually("three seats", func() bool { return seatsOf(three[0]) == 3 })
+		c.eventually("three members", func() bool { return memberCount(three[0]) == 3 })
 		three[0].close()
 		if _, err := c.leader().put(c.batch()); err != nil {
 			t.Errorf("two of three: %v", err)
@@ -136,7 +136,7 @@ func TestResize(t *testing.T) {
 // was replaced.
 func TestRefusedNodesGetReason(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		c.seats = 3
+		c.size = 3
 		spare := c.hosts[3]
 		c.hosts = c.hosts[:3]
 		c.configured(3, sameName, c.hosts...)
@@ -167,17 +167,17 @@ func TestRefusedNodesGetReason(t *testing.T) {
 		for _, h := range now {
 			h.restart()
 		}
-		c.eventually("the spare node has the seat", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
+		c.eventually("the spare node is a member", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
 		old.start()
 		c.eventually("the replaced node has the reason", func() bool { return strings.Contains(old.node.Status().Refused, "was replaced while it was down") })
 	})
 }
 
-// An operator releases the seat of a lost node. A spare node takes the seat although automatic
+// An operator orders the replacement of a lost member. A spare node replaces it although automatic
 // replacement is disabled.
-func TestSeatIsReleased(t *testing.T) {
+func TestReplacementIsOrdered(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		c.seats = 3
+		c.size = 3
 		spare := c.hosts[3]
 		c.hosts = c.hosts[:3]
 		c.configured(3, sameName, c.hosts...)
@@ -192,14 +192,14 @@ func TestSeatIsReleased(t *testing.T) {
 		spare.start()
 		c.eventually("the spare node is refused", func() bool { return spare.node.Status().Refused != "" })
 		lost.kill(0)
-		c.eventually("the seat is released", func() bool { return c.leader().node.Order(lost.name) == nil })
+		c.eventually("the replacement is ordered", func() bool { return c.leader().node.Order(lost.name) == nil })
 		c.eventually("the spare node is a voter", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
 		c.hosts = others(c, lost)
 		c.converge()
 	})
 }
 
-// A replaced node gets a seat again, and restarts from a state that does not list it. It must keep its log,
+// A replaced node becomes a member again, and restarts from a state that does not list it. It must keep its log,
 // which may have the only other copy of confirmed entries.
 func TestReadmittedNodeKeepsItsLog(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
@@ -209,14 +209,14 @@ func TestReadmittedNodeKeepsItsLog(t *testing.T) {
 		original := back.mem
 		back.wipe()
 		back.start()
-		seated := func() bool { return c.isVoter(back) && l.node.Status().Joining == 0 }
-		c.eventually("the member is replaced", seated)
+		isMember := func() bool { return c.isVoter(back) && l.node.Status().Joining == 0 }
+		c.eventually("the member is replaced", isMember)
 		c.converge()
 		unlisted := back.toy.snapshot()
 		back.close()
 		back.mem = original
 		back.start()
-		c.eventually("the original has its seat again", seated)
+		c.eventually("the original is a member again", isMember)
 		c.converge()
 		third.close()
 		c.confirm(3)

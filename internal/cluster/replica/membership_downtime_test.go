@@ -10,7 +10,7 @@ import (
 // waiting for the full replacement timeout again.
 func TestDowntimeSurvivesRestarts(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		c.seats = 3
+		c.size = 3
 		spare, lost := c.hosts[3], c.hosts[2]
 		for _, h := range c.hosts {
 			h.tweak = func(cfg *Config) { cfg.Limits.Surplus = 40 * time.Second }

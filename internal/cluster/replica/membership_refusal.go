@@ -76,7 +76,7 @@ func (r *refusals) list(own [16]byte) []Stranger {
 	return out
 }
 
-// sendRefusals sends each rejected node the reason why it gets no seat, so that the node can log
+// sendRefusals sends each rejected node the reason why it is not added, so that the node can log
 // it. This node logs each reason once.
 func (l *loop) sendRefusals(all []membership.Action) {
 	reasons := make(map[uint64]string, len(all))

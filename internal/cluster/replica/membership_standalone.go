@@ -1,11 +1,11 @@
 package replica
 
-// A node that ran standalone has a store with one seat. When the node is reconfigured as part of a
+// A node that ran standalone has a store with one member. When the node is reconfigured as part of a
 // cluster, the other nodes may also have run standalone, each with its own messages. Only one of
 // these stores can be kept, and an operator chooses which. Until all other nodes are up and empty,
 // the node is the raft leader but does not serve clients. It then adds the other nodes as learners,
 // which records the choice of its store in the log, and serves while they catch up. One membership
-// change makes them all voters (see resize.go in package seat).
+// change makes them all voters (see resize.go in package membership).
 
 // waitingToGrow reports whether this node must not serve yet: it is the only voter, it is
 // configured for more replicas, and it has not started to replicate to other nodes.

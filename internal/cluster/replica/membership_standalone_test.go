@@ -11,8 +11,8 @@ import (
 // runStandalone runs a host as a single-node cluster, confirms some batches, and stops it.
 func (c *cluster) runStandalone(h *host) {
 	c.t.Helper()
-	seats := c.seats
-	c.seats = 1
+	size := c.size
+	c.size = 1
 	h.start()
 	table := &membership.Table{Replicas: 1, Version: 1, Members: []membership.Member{{Name: h.name, ID: uint64(h.node.Status().ID)}}}
 	binary.LittleEndian.PutUint64(table.Cluster[:], c.rng.Uint64())
@@ -26,11 +26,11 @@ func (c *cluster) runStandalone(h *host) {
 		}
 	}
 	h.close()
-	c.seats = seats
+	c.size = size
 }
 
-// seatsOf returns the number of seats in a host's table.
-func seatsOf(h *host) int {
+// memberCount returns the number of members in a host's table.
+func memberCount(h *host) int {
 	if t := h.node.Status().Table; t != nil {
 		return t.Replicas
 	}
@@ -52,18 +52,18 @@ func TestGrowFromOne(t *testing.T) {
 		}
 		c.hosts[2].start()
 		c.eventually("the first node serves", func() bool { return !first.node.Status().Alone && first.node.Leased() })
-		if seatsOf(first) == 1 { // the table still has one member, so this batch is confirmed on one disk only
+		if memberCount(first) == 1 { // the table still has one member, so this batch is confirmed on one disk only
 			if _, err := first.put(c.batch()); err != nil {
 				t.Error(err)
 			}
 		}
-		c.eventually("three seats", func() bool { return seatsOf(first) == 3 && first.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(first) == 3 && first.node.Status().Joining == 0 })
 		first.kill(0)
 		first.wipe()
 		c.leader()
 		c.converge()
 		first.start()
-		c.eventually("the wiped node is a voter again", func() bool { return first.node.Status().Role == Follower && seatsOf(first) == 3 })
+		c.eventually("the wiped node is a voter again", func() bool { return first.node.Status().Role == Follower && memberCount(first) == 3 })
 		c.converge()
 	})
 }
@@ -86,7 +86,7 @@ func TestGrowFromOneAfterCrashes(t *testing.T) {
 		for _, h := range c.hosts[1:] {
 			h.start()
 		}
-		c.eventually("three seats", func() bool { return seatsOf(first) == 3 && first.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(first) == 3 && first.node.Status().Joining == 0 })
 		c.converge()
 	})
 }
@@ -117,7 +117,7 @@ func TestThreeHistories(t *testing.T) {
 			h.ownChecker = nil
 			h.start()
 		}
-		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && !kept.node.Status().Alone })
+		c.eventually("three members", func() bool { return memberCount(kept) == 3 && !kept.node.Status().Alone })
 		c.converge()
 	})
 }

@@ -32,7 +32,7 @@ const (
 	fileKey       = "KEY"       // the node's private key; see key.go
 	fileTrust     = "TRUST"     // the table by which the node admits peers; see admission.go
 
-	fileIdentity = "IDENTITY" // has a format of its own; see package seat
+	fileIdentity = "IDENTITY" // has a format of its own; see package membership
 
 	metaVersion  = 1
 	guardVersion = 2 // the same format, for a damaged or diverged store; see savePeers

@@ -309,5 +309,5 @@ func (n *Node) Campaign() {
 	})
 }
 
-// Table returns the applied seat table, or nil if the node belongs to no cluster.
+// Table returns the applied member table, or nil if the node belongs to no cluster.
 func (n *Node) Table() *membership.Table { return n.Status().Table }

@@ -176,7 +176,7 @@ func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (startS
 	if err != nil || isMember(s.conf, n.self.id()) {
 		return s, err
 	}
-	// A replaced node can get a seat again, and only the log may have that change.
+	// A replaced node can become a member again, and only the log may have that change.
 	latest, err := MemberTable(n.fs, n.cfg.Dir, n.wal, index, membership)
 	if err == nil && (latest.Cluster != table.Cluster || latest.Member(uint64(n.self.id())) == nil) {
 		return startState{}, &lostLogError{reason: "this node was replaced by another member", replaced: true}

@@ -132,8 +132,7 @@ func (l *loop) checkPeerList(id ID, list string) {
 	if len(own) == 0 || sameNames(own, strings.Split(list, ",")) {
 		return
 	}
-	seat := l.n.seatOf(id)
-	l.warnOnce(fmt.Sprintf("Node %s has a different list of peers: it has %s, and this node has %s. Use the same list on all nodes", seat, list, strings.Join(own, ",")))
+	l.warnOnce(fmt.Sprintf("Node %s has a different list of peers: it has %s, and this node has %s. Use the same list on all nodes", l.n.peerName(id), list, strings.Join(own, ",")))
 }
 
 // checkBrokerName warns if a peer's broker name differs from this node's. The names must match
@@ -141,13 +140,13 @@ func (l *loop) checkPeerList(id ID, list string) {
 // a different cluster.
 func (l *loop) checkBrokerName(id ID, name string) {
 	if own := l.n.cfg.Broker; own != "" && own != name {
-		l.warnOnce(fmt.Sprintf("Node %s has brokerName %q, but this node has %q. Use the same name on all nodes", l.n.seatOf(id), name, own))
+		l.warnOnce(fmt.Sprintf("Node %s has brokerName %q, but this node has %q. Use the same name on all nodes", l.n.peerName(id), name, own))
 	}
 }
 
-// checkSeatName warns if a peer has this node's member name, which happens when a configuration is
+// checkMemberName warns if a peer has this node's member name, which happens when a configuration is
 // copied unchanged.
-func (l *loop) checkSeatName(p link.Hello) {
+func (l *loop) checkMemberName(p link.Hello) {
 	if p.MemberName != "" && strings.EqualFold(p.MemberName, l.n.cfg.MemberName) {
 		l.warnOnce(fmt.Sprintf("The node at %s has the same name as this node, %s. Give each node its own self (--self), or its own hostname and bind", p.Address, p.MemberName))
 	}

@@ -40,7 +40,7 @@ func (s *slaves) up(l *loop, id ID) {
 func (s *slaves) down(l *loop, id ID) {
 	if line := s.seen[id]; line != nil && l.leaderTerm != nil {
 		s.announce(l, id, line)
-		l.n.master.Info("Slave has disconnected: "+idText(id), "node", l.n.seatOf(id))
+		l.n.master.Info("Slave has disconnected: "+idText(id), "node", l.n.peerName(id))
 	}
 	delete(s.seen, id)
 }
@@ -48,7 +48,7 @@ func (s *slaves) down(l *loop, id ID) {
 func (s *slaves) announce(l *loop, id ID, line *slaveProgress) {
 	if !line.announced {
 		line.announced = true
-		l.n.master.Info("Slave has connected: "+idText(id), "node", l.n.seatOf(id))
+		l.n.master.Info("Slave has connected: "+idText(id), "node", l.n.peerName(id))
 	}
 }
 
@@ -59,7 +59,7 @@ func (s *slaves) logChanges(l *loop) {
 		s.announce(l, id, line)
 		if !line.caughtUp && match >= line.barrier {
 			line.caughtUp = true
-			l.n.master.Info("Slave has now caught up: "+idText(id), "node", l.n.seatOf(id))
+			l.n.master.Info("Slave has now caught up: "+idText(id), "node", l.n.peerName(id))
 		}
 	}
 }

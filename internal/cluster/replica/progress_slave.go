@@ -130,8 +130,8 @@ func (a *attachment) logProgress(l *loop, at wal.Index) {
 	l.n.slave.Info(progressText(done, total, doneFiles, files))
 }
 
-// seatOf returns the seat name that a peer was started with.
-func (n *Node) seatOf(id ID) string {
+// peerName returns the member name that a peer was started with.
+func (n *Node) peerName(id ID) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if q := n.mu.peers[id]; q != nil {

@@ -73,7 +73,7 @@ func TestRefoundAfterLostMajority(t *testing.T) {
 		lost[0].start()
 		c.eventually("the first empty node is a learner", func() bool { return len(kept.node.Status().Learners) == 1 })
 		lost[1].start()
-		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(kept) == 3 && kept.node.Status().Joining == 0 })
 		c.converge()
 	})
 }
@@ -116,7 +116,7 @@ func TestFormerMembersAreFenced(t *testing.T) {
 			h.wipe()
 			h.start()
 		}
-		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(kept) == 3 && kept.node.Status().Joining == 0 })
 		c.converge()
 	})
 }
@@ -333,7 +333,7 @@ func TestGoOn(t *testing.T) {
 		lost.close()
 		lost.wipe()
 		lost.start()
-		c.eventually("two seats", func() bool { return seatsOf(kept) == 2 && kept.node.Status().Joining == 0 })
+		c.eventually("two members", func() bool { return memberCount(kept) == 2 && kept.node.Status().Joining == 0 })
 		c.converge()
 	})
 }
@@ -365,7 +365,7 @@ func TestRecoveredNodeReplaysMembership(t *testing.T) {
 			h.wipe()
 			h.start()
 		}
-		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(kept) == 3 && kept.node.Status().Joining == 0 })
 		c.converge()
 		kept.close()
 		c.confirm(5)
@@ -401,8 +401,8 @@ func TestContinueAloneAfterReplay(t *testing.T) {
 		c.eventually("the recovered node serves alone", kept.serves)
 		lost.wipe()
 		lost.start()
-		grown := func() bool { return seatsOf(kept) == 2 && kept.node.Status().Joining == 0 }
-		c.eventually("two seats", grown)
+		grown := func() bool { return memberCount(kept) == 2 && kept.node.Status().Joining == 0 }
+		c.eventually("two members", grown)
 		c.confirm(3)
 		c.closeAll()
 		kept.edit("/store/STATE", func([]byte) []byte { return nil })
@@ -426,16 +426,16 @@ func TestContinueAloneAfterReplay(t *testing.T) {
 func TestContinueAloneDuringReplayIsRefused(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		all, behind := c.hosts, c.hosts[0]
-		c.hosts, c.seats = all[:2], 2
+		c.hosts, c.size = all[:2], 2
 		c.bootstrap()
 		c.converge()
 		ofTwo := behind.toy.snapshot()
 		c.closeAll()
-		c.hosts, c.seats = all, 3
+		c.hosts, c.size = all, 3
 		for _, h := range all {
 			h.start()
 		}
-		c.eventually("three seats", func() bool { return seatsOf(behind) == 3 && behind.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(behind) == 3 && behind.node.Status().Joining == 0 })
 		c.converge()
 		behind.close()
 		c.confirm(3)
@@ -483,7 +483,7 @@ func TestProbationOutlastsRecoveryRecord(t *testing.T) {
 }
 
 // A recovered cluster has grown, and then shrinks. It needs no operator if the recovered node loses its
-// recovery record and replays the log from a state with one seat.
+// recovery record and replays the log from a state with one member.
 func TestResizedClusterNeedsNoRecoveryRecord(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, kept *host) {
 		c.confirm(3)
@@ -496,13 +496,13 @@ func TestResizedClusterNeedsNoRecoveryRecord(t *testing.T) {
 			h.wipe()
 			h.start()
 		}
-		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
+		c.eventually("three members", func() bool { return memberCount(kept) == 3 && kept.node.Status().Joining == 0 })
 		c.converge()
 		c.closeAll()
-		c.hosts, c.seats = []*host{kept, joined[0]}, 2
+		c.hosts, c.size = []*host{kept, joined[0]}, 2
 		kept.start()
 		joined[0].start()
-		c.within(2*time.Minute, "two seats", func() bool { return seatsOf(kept) == 2 })
+		c.within(2*time.Minute, "two members", func() bool { return memberCount(kept) == 2 })
 		c.converge()
 		c.closeAll()
 
@@ -531,7 +531,7 @@ func TestContinueAloneDuringResizeIsRefused(t *testing.T) {
 			l.reconfigure(table, changes...)
 			return nil
 		})
-		for seatsOf(master) == 2 {
+		for memberCount(master) == 2 {
 			<-time.After(commitNotifyDelay / 100)
 		}
 		removed.kill(100)

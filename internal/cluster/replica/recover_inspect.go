@@ -62,7 +62,7 @@ func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 	return s, nil
 }
 
-// MemberTable returns the latest seat table of the store in dir, including changes that are only in its
+// MemberTable returns the latest member table of the store in dir, including changes that are only in its
 // log. stored is the membership in the Machine's state.
 func MemberTable(fs vfs.FS, dir string, log *wal.Log, from wal.Index, stored []byte) (*membership.Table, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}

@@ -41,7 +41,7 @@ func TestRefound(t *testing.T) {
 		l.kill(0)
 		l.wipe()
 		l.start()
-		c.eventually("three seats", func() bool { return seatsOf(copied) == 3 && !copied.node.Status().Alone })
+		c.eventually("three members", func() bool { return memberCount(copied) == 3 && !copied.node.Status().Alone })
 		c.converge()
 	})
 }

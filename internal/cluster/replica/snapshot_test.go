@@ -26,7 +26,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 		victim.kill(0)
 		victim.wipe()
 		victim.start()
-		c.eventually("the new identity holds the seat", func() bool {
+		c.eventually("the new identity is a member", func() bool {
 			t := l.node.Status().Table
 			for _, s := range t.Members {
 				if s.Name == victim.name && ID(s.ID) == victim.node.Status().ID {

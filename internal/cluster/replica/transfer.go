@@ -27,9 +27,9 @@ var ErrNobody = errors.New("no other node can take over")
 var ErrCatchingUp = fmt.Errorf("%w: the target node is still catching up; wait until its lag is 0", ErrNobody)
 
 // A targetError is an ErrNobody that concerns only the chosen node.
-type targetError struct{ seat, reason string }
+type targetError struct{ member, reason string }
 
-func (e targetError) Error() string { return e.seat + " cannot take over, because " + e.reason }
+func (e targetError) Error() string { return e.member + " cannot take over, because " + e.reason }
 
 func (targetError) Unwrap() error { return ErrNobody }
 
@@ -216,7 +216,7 @@ func (l *loop) memberName(id ID) string {
 			return m.Name
 		}
 	}
-	return cmp.Or(l.n.seatOf(id), idText(id))
+	return cmp.Or(l.n.peerName(id), idText(id))
 }
 
 func (l *loop) match(id ID) wal.Index { return wal.Index(l.progress(id).Match) }

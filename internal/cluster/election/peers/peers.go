@@ -109,7 +109,7 @@ func (d *Driver) bootstrap(ctx context.Context) {
 	}
 }
 
-// decide returns the initial membership table if this node should bootstrap the cluster now, and
+// decide returns the initial member table if this node should bootstrap the cluster now, and
 // nil otherwise.
 func (d *Driver) decide(st *replica.Status) *membership.Table {
 	f := membership.Founding{

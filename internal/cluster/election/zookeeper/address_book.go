@@ -31,7 +31,7 @@ func newAddressBook(addresses []string, limit int) addressBook {
 	return b
 }
 
-// addMembers adds the addresses from the membership table for nodes that are not in the book yet.
+// addMembers adds the addresses from the member table for nodes that are not in the book yet.
 func (b *addressBook) addMembers(t *membership.Table, self replica.ID) {
 	if t == nil {
 		return

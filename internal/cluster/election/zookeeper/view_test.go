@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica/membership"
 )
 
-// After a resize, the warning about too many members uses the cluster size in the membership table,
+// After a resize, the warning about too many members uses the cluster size in the member table,
 // not the configured size.
 func TestTooManyMembersAfterResize(t *testing.T) {
 	for _, c := range []struct {
