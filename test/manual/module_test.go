@@ -13,7 +13,7 @@ import (
 
 const modulePath = "github.com/quorate/quorate"
 
-// releasedGoExample is the SHA-256 of the Go example in the manual of release 0.4.
+// releasedGoExample is the SHA-256 of the Go example in the manual of release 0.5.
 const releasedGoExample = "f30083f73cc82c0aabdd0d1d02d2e885a57d9a2097387dd10aa49d0b873688c1"
 
 // clientModules are the only libraries that the client may bring into an application's go.sum. They serve key stores and
@@ -26,7 +26,7 @@ var clientModules = []string{"github.com/Microsoft/go-winio", "github.com/go-asn
 func buildGoExample(t *testing.T) string {
 	source := read(examples["go"])
 	if fmt.Sprintf("%x", sha256.Sum256([]byte(source))) != releasedGoExample {
-		t.Errorf("%s differs from the example of release 0.4, which must keep working: build and run a copy of that one too", examples["go"])
+		t.Errorf("%s differs from the example of release 0.5, which must keep working: build and run a copy of that one too", examples["go"])
 	}
 
 	dir := t.TempDir()

@@ -180,7 +180,7 @@ func everyPage(page *window.Window, address string) {
 			if page.Look(theme, width, 800); width < 500 {
 				page.Do(chromedp.EmulateViewport(width, 800, chromedp.EmulateMobile))
 			}
-			for view, ready := range map[string]string{"cluster": "unencrypted", "queues": "orders", "queues/elsewhere": "", "topics": "prices", "subscriptions": "ann", "connections": "", "scheduled": "later",
+			for view, ready := range map[string]string{"cluster": "TLS", "queues": "orders", "queues/elsewhere": "", "topics": "prices", "subscriptions": "ann", "connections": "", "scheduled": "later",
 				"transactions": "committed", "bin": "purged", "queues/" + strings.Repeat("long", 60): "word"} {
 				page.Visit(address, "#/"+view)
 				page.See("main td, main .empty", ready)

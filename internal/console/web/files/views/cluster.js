@@ -26,7 +26,7 @@ export default function cluster() {
     { label: "Log position", value: (m) => count(m.position), number: true },
     { label: "Lag (entries)", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
     { label: "Clients", value: clients, number: true },
-    { label: "Connection", value: (m) => (m.seat === here ? "" : !m.up ? "down" : m.encrypted ? "TLS" : "unencrypted") },
+    { label: "Connection", value: (m) => (m.seat === here ? "" : m.up ? "TLS" : "down") },
     { label: "Note", value: (m) => [m.damaged && "has damaged data", !m.diverged && m.unfit, m.silentForMillis > 2000 && m.silentForMillis < neverSeen && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
   ], { key: (m) => m.seat, empty: "This node knows no members yet." });
   const failovers = failoverTable();
