@@ -2,8 +2,8 @@
 // which protocol calls it.
 //
 // Package master implements the API with the queues themselves. Package edge implements it on any
-// node, by relaying each request to the master. [Host], [Client] and [Window] hold the code that the
-// two have in common, and a protocol does not need them. DESIGN.md lists the packages below this one.
+// node, by relaying each request to the master. [Host], [Client], [Caller] and [Window] hold the code
+// that the two have in common, and a protocol does not need them. DESIGN.md lists the packages below this one.
 //
 // # Implementing a protocol
 //

@@ -85,7 +85,7 @@ func privilegedFunctions(file *ast.File) (names []string) {
 }
 
 // grantsPrivileges reports whether a syntax node obtains or uses a connection whose permissions are
-// not checked.
+// not checked, or chooses the user for a check.
 func grantsPrivileges(pkg string, n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.CompositeLit:
@@ -105,7 +105,7 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 		switch callee[strings.LastIndex(callee, ".")+1:] {
 		case "Post", "PostBatch":
 			return len(n.Args) == 2
-		case "internalConn", "newConn", "operatorConn", "postCopies", "senderConn":
+		case "internalConn", "newAuthorizer", "newConn", "operatorConn", "postCopies", "senderConn":
 			return pkg == "master" || pkg == "edge"
 		case "route", "routeFor":
 			return pkg == "master" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"

@@ -114,7 +114,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 	if d.Kind != message.Topic {
 		asked.Kind = message.Queue // the name is looked up among the queues
 	}
-	err := c.mayAll(access.Delete, asked)
+	err := c.auth().mayAll(access.Delete, asked)
 	if err != nil {
 	} else if d.Kind == message.Topic {
 		_, err = c.master.bin.discardTopic(c.reviewed(false), op, d)
@@ -129,7 +129,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 // Consumer.CLIENT:QOS.VirtualTopic.X is the subscription of a stored session, which its own client
 // can always end.
 func (c *localConn) deleteQueue(op string, box *mailbox) error {
-	own := c.usesSessions() && session.IsQueue(box.name)
+	own := usesSessions(c.Info()) && session.IsQueue(box.name)
 	return c.master.bin.discardQueue(c.reviewed(own), op, exit{box: box, reason: ledger.Deleted, actor: c.label})
 }
 
@@ -157,7 +157,7 @@ func (c *localConn) DeleteUnused(queue string, done func(error)) {
 }
 
 func (c *localConn) deleteUnused(op, queue string) error {
-	if err := c.mayAll(access.Delete, message.Destination{Kind: message.Queue, Name: queue}); err != nil {
+	if err := c.auth().mayAll(access.Delete, message.Destination{Kind: message.Queue, Name: queue}); err != nil {
 		return err
 	}
 	ms := c.master

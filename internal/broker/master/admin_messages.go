@@ -164,7 +164,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			return nil, broker.Errorf(broker.KindInvalidDestination, op, "the original destination is unknown or temporary: move the message instead")
 		}
 		if user != nil {
-			if err := user.mayReturn(m); err != nil {
+			if err := user.mayReturn(m, nil); err != nil {
 				return nil, err
 			}
 		}

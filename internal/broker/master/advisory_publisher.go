@@ -164,7 +164,7 @@ func (a *advisor) handle(e *Event) {
 func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*source) {
 	var trusted, others []*source
 	for _, l := range all {
-		if !l.sub.ofBridge() && l.sub.conn.mayInspect(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
+		if !l.sub.ofBridge() && l.sub.conn.auth().mayInspect(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
 			trusted = append(trusted, l)
 		} else {
 			others = append(others, l)
@@ -225,9 +225,9 @@ func (a *advisor) replay(s *subscription) {
 	emit := func(e Event) {
 		to := advisoryTopic(&e)
 		for _, p := range patterns {
-			if wildcard.Match(p.Name, to.Name) && s.conn.may(access.Read, to) == nil {
+			if wildcard.Match(p.Name, to.Name) && s.conn.auth().may(access.Read, to) == nil {
 				m := a.message(&e, to)
-				if e.Kind == DestinationAdded && e.Destination.Kind == message.Queue && s.conn.migrates() {
+				if e.Kind == DestinationAdded && e.Destination.Kind == message.Queue && s.conn.Migrates() {
 					(*properties)(&m.Properties).text("cachedSelectors", a.master.retained.selectors.describe(e.Destination, s.conn))
 				}
 				box.shard.inbox.post(event{kind: evPublish, sources: s.currentSources(), msg: m})

@@ -12,35 +12,35 @@ import (
 )
 
 // mayBridge checks that the user may act for the clients of another broker.
-func (c *localConn) mayBridge() error {
-	err := c.may(access.Write, message.Destination{Kind: message.Queue, Name: access.BridgeQueue})
+func (a *authorizer) mayBridge() error {
+	err := a.may(access.Write, message.Destination{Kind: message.Queue, Name: access.BridgeQueue})
 	if broker.KindOf(err) != broker.KindSecurity {
 		return err
 	}
-	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to act as a bridge, which needs write on: queue://%s", c.Info().User, access.BridgeQueue)
+	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to act as a bridge, which needs write on: queue://%s", a.Info().User, access.BridgeQueue)
 }
 
 // mayConnectAsBridge is mayBridge if the client claims to be another broker.
-func (c *localConn) mayConnectAsBridge() error {
-	if c.Info().Via == "" {
+func (a *authorizer) mayConnectAsBridge() error {
+	if a.Info().Via == "" {
 		return nil
 	}
-	return c.mayBridge()
+	return a.mayBridge()
 }
 
 // mayNameTemp checks that the user may choose the name of a temporary destination. An OpenWire client begins the name
 // with its connection id. Any other name is that of a remote client, whose replies the creator would receive.
-func (c *localConn) mayNameTemp(name string) error {
-	if !strings.HasPrefix(c.Info().Protocol, "openwire") || strings.HasPrefix(name, c.Info().ID+":") {
+func (a *authorizer) mayNameTemp(name string) error {
+	if !strings.HasPrefix(a.Info().Protocol, "openwire") || strings.HasPrefix(name, a.Info().ID+":") {
 		return nil
 	}
-	return c.mayBridge()
+	return a.mayBridge()
 }
 
 // ownerKey returns the broker.OwnerKey of the connection's user, or 0 without a login. As in mayReplace, a guest differs
 // from the authenticated user of the same name.
-func (c *localConn) ownerKey() int64 {
-	p := c.Principal.Load()
+func (a *authorizer) ownerKey() int64 {
+	p := a.Principal.Load()
 	if p == nil {
 		return 0
 	}
@@ -48,12 +48,12 @@ func (c *localConn) ownerKey() int64 {
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
-// mayUnpark reports whether c may continue a parked mirror with its messages. A bridge must have the user of the bridge that
+// mayUnpark reports whether the user may continue a parked mirror with its messages. A bridge must have the user of the bridge that
 // made the mirror. A client must have the user of the original's owner, which only that bridge can have stated.
-func (c *localConn) mayUnpark(o *ownership) bool {
-	if c.Info().Via != "" {
-		return c.mayReplace(o.conn.Load())
+func (a *authorizer) mayUnpark(o *ownership) bool {
+	if a.Info().Via != "" {
+		return a.mayReplace(o.conn.Load().auth())
 	}
 	origin := o.origin.Load()
-	return origin != nil && origin.owner != 0 && origin.owner == c.ownerKey()
+	return origin != nil && origin.owner != 0 && origin.owner == a.ownerKey()
 }

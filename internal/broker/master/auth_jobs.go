@@ -1,7 +1,6 @@
 package master
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -37,24 +36,6 @@ func WithOperator(ctx context.Context, record string) context.Context {
 	return context.WithValue(ctx, operatorKey{}, record)
 }
 
-// withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
-// value that the client supplied is removed.
-func (c *localConn) withOwner(m *message.Message) *message.Message {
-	if c.authEnabled() && !strings.HasPrefix(c.scheduledBy, byOperator) {
-		user, name := c.Principal.Load().User, ""
-		if user.Proven() {
-			name = user.User
-		}
-		m = m.With(propOwner, name)
-		m.Properties = append(m.Properties, message.Property{Name: propOwner, Value: user.Record()})
-		return m
-	}
-	if c.Info().Protocol == internalProtocol {
-		return m.With(propOwner, []byte(cmp.Or(c.scheduledBy, byOperator)))
-	}
-	return m.With(propOwner, []byte(c.recordOrClaim()))
-}
-
 // jobOwner returns the two values of propOwner. Each is empty if the job lacks it.
 func jobOwner(m *message.Message) (name, record string) {
 	first := true
@@ -83,7 +64,7 @@ func withoutRecord(m *message.Message) *message.Message {
 // A jobSender checks scheduled messages against the current permissions of their owners. It caches
 // the last owner, and is not safe for concurrent use.
 type jobSender struct {
-	conn   *localConn
+	owner  *authorizer
 	guard  *access.Guard
 	record string
 
@@ -225,19 +206,16 @@ func (s *jobSender) operatorMaySend(ms *master, record string, m, due *message.M
 
 // actAs selects the user whose permissions checkPermissions applies.
 func (s *jobSender) actAs(ms *master, p broker.Principal) {
-	if s.conn == nil {
-		s.conn = ms.internalConn("") // the connection owns no resources, and ends with the term as master
-	}
 	p.AnyTopic = true
-	s.conn.Principal.Store(&p)
+	s.owner = ms.newAuthorizer("", &p)
 }
 
 func (s *jobSender) checkPermissions(m, due *message.Message) error {
-	if err := s.conn.mayAll(access.Write, m.Destination); err != nil {
+	if err := s.owner.mayAll(access.Write, m.Destination); err != nil {
 		return err
 	}
-	*due = *s.conn.stripForgedOrigin(due)
-	return s.conn.mayRoute(m.Destination, due)
+	*due = *s.owner.stripForgedOrigin(due, nil)
+	return s.owner.mayRoute(m.Destination, due, nil)
 }
 
 // refuses reports whether the owner of the job m lacks the permissions for its delivery, or they are unknown. A migration
@@ -259,13 +237,12 @@ func (s *jobSender) refuses(ctx context.Context, ms *master, m *message.Message)
 }
 
 // checkFormerOwner refuses a salvaged job that its sender may no longer send, because the salvage's user becomes its owner.
-func (c *localConn) checkFormerOwner(ctx context.Context, m *message.Message) error {
-	if _, salvaged := m.Property(propOwner); !salvaged || !c.isPermittedMigration() {
+func (a *authorizer) checkFormerOwner(m *message.Message) error {
+	if _, salvaged := m.Property(propOwner); !salvaged || !a.isPermittedMigration() {
 		return nil
 	}
-	sender := jobSender{conn: c.master.internalConn("")}
-	defer sender.conn.Cancel()
-	if !sender.refuses(ctx, c.master, m) {
+	var sender jobSender
+	if !sender.refuses(a.Ctx, a.master, m) {
 		return nil
 	}
 	return broker.Errorf(broker.KindInvalidArgument, "send", "the user who scheduled the message may not send it here: restore that permission, or pass --merge to send it anyway")
@@ -274,27 +251,27 @@ func (c *localConn) checkFormerOwner(ctx context.Context, m *message.Message) er
 // mayManage checks that the user may see or remove a scheduled message. Seeing it needs the read
 // permission for its destination, and removing it needs the admin permission. Users may do both
 // with their own messages. In ActiveMQ, a user who may manage one scheduled message may manage all.
-func (c *localConn) mayManage(right access.Right, m *message.Message) error {
-	if !c.authEnabled() {
+func (a *authorizer) mayManage(right access.Right, m *message.Message) error {
+	if !a.enabled() {
 		return nil
 	}
 	if owner, ok := m.Property(propOwner); ok {
-		if user := c.Principal.Load().User; user.Proven() && owner == user.User {
+		if user := a.Principal.Load().User; user.Proven() && owner == user.User {
 			return nil
 		}
 	}
-	return c.mayInspect(right, m.Destination)
+	return a.mayInspect(right, m.Destination)
 }
 
 // mayRemove is mayManage for a stored job. Only operators can remove a job whose header cannot be
 // decoded.
-func (c *localConn) mayRemove(j *store.Job) error {
-	if !c.authEnabled() {
+func (a *authorizer) mayRemove(j *store.Job) error {
+	if !a.enabled() {
 		return nil
 	}
 	m, err := message.DecodeHeader(j.Header)
 	if err != nil {
 		return &broker.Error{Kind: broker.KindInternal, Op: "remove job", Detail: jobName(j.ID), Err: err}
 	}
-	return c.mayManage(access.Delete, m)
+	return a.mayManage(access.Delete, m)
 }

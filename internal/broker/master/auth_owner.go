@@ -41,40 +41,40 @@ func (ss *sessions) ownerOf(client string) string {
 }
 
 // provenUser returns the name of the connection's user in its stored form, or "" for a guest.
-func (c *localConn) provenUser() string { return access.ProvenUser(c.UserRecord()) }
+func (a *authorizer) provenUser() string { return access.ProvenUser(a.UserRecord()) }
 
 // mayTake returns an error if a durable subscription belongs to another user, and this user may not take it over.
-func (c *localConn) mayTake(box *mailbox) error {
-	if !c.authEnabled() {
+func (a *authorizer) mayTake(box *mailbox) error {
+	if !a.enabled() {
 		return nil
 	}
-	if !c.master.retained.state.awaitLoaded() {
+	if !a.master.retained.state.awaitLoaded() {
 		return broker.NotServing()
 	}
-	if owner := c.master.durables.ownerOf(box); owner == "" || owner == c.provenUser() {
+	if owner := a.master.durables.ownerOf(box); owner == "" || owner == a.provenUser() {
 		return nil
 	}
-	if c.Info().Via != "" && strings.HasPrefix(box.durable.Name, bridgePrefix) { // its name is predictable, so a client could occupy it
+	if a.Info().Via != "" && strings.HasPrefix(box.durable.Name, bridgePrefix) { // its name is predictable, so a client could occupy it
 		return nil
 	}
-	err := c.mayAll(access.Delete, box.dest)
+	err := a.mayAll(access.Delete, box.dest)
 	if broker.KindOf(err) != broker.KindSecurity {
 		return err
 	}
-	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to use the subscription of another user: %s", c.Info().User, broker.Clip(box.durable.Name))
+	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to use the subscription of another user: %s", a.Info().User, broker.Clip(box.durable.Name))
 }
 
 // takeDurable makes the user the owner of a durable subscription that it opens. The commands for imports and migrations
 // act for the subscriber, and so leave the owner unchanged.
 func (s *subscription) takeDurable(box *mailbox) error {
 	c := s.conn
-	if !c.authEnabled() {
+	if !c.auth().enabled() {
 		return nil
 	}
 	ds, state := &c.master.durables, &c.master.retained.state
 	ds.taking.Lock()
-	err := c.mayTake(box)
-	previous, user := ds.ownerOf(box), c.provenUser()
+	err := c.auth().mayTake(box)
+	previous, user := ds.ownerOf(box), c.auth().provenUser()
 	keepsOwner := previous == user || c.isTool() || session.IsSubscription(box.durable.Name)
 	if err != nil || keepsOwner {
 		ds.taking.Unlock()
@@ -94,41 +94,41 @@ func (s *subscription) takeDurable(box *mailbox) error {
 
 // mayTakeSession is mayTake for the MQTT session of the connection's client id. A session without topics needs the
 // permission for all topics, or any user could lock its owner out.
-func (c *localConn) mayTakeSession() error {
-	client := c.Info().ClientID
-	if owner := c.master.sessions.ownerOf(client); owner == "" || owner == c.provenUser() {
+func (a *authorizer) mayTakeSession() error {
+	client := a.Info().ClientID
+	if owner := a.master.sessions.ownerOf(client); owner == "" || owner == a.provenUser() {
 		return nil
 	}
-	topics := c.topicsOfSession(client)
+	topics := a.topicsOfSession(client)
 	if len(topics) == 0 {
 		topics = []string{">"}
 	}
 	for _, name := range topics {
-		if err := c.mayAll(access.Delete, message.Topics(name)); err != nil {
-			return c.RefuseSession(err)
+		if err := a.mayAll(access.Delete, message.Topics(name)); err != nil {
+			return a.refuseSessionOf(a.Info().ClientID, err)
 		}
 	}
 	return nil
 }
 
 // topicsOfSession returns the topics of the stored subscriptions and the delayed will of the connection's MQTT session.
-func (c *localConn) topicsOfSession(client string) (topics []string) {
-	for _, s := range c.master.sessions.durablesOf(client) {
+func (a *authorizer) topicsOfSession(client string) (topics []string) {
+	for _, s := range a.master.sessions.durablesOf(client) {
 		topics = append(topics, s.Topic)
 	}
-	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
+	for _, name := range a.master.registry.queuesWith(session.QueuePrefix(client)) {
 		if _, topic, ok := wildcard.CutElements(name, 2); ok && session.IsQueueOf(name, client) {
 			topics = append(topics, topic)
 		}
 	}
-	for filter, s := range session.Parse(c.master.retained.notesOf(client)).Subscriptions {
-		topic := c.master.dotted(message.Topics(session.SwapSeparators(filter))).Name
+	for filter, s := range session.Parse(a.master.retained.notesOf(client)).Subscriptions {
+		topic := a.master.dotted(message.Topics(session.SwapSeparators(filter))).Name
 		isListed := slices.Contains(topics, topic) || slices.Contains(topics, "VirtualTopic."+topic)
 		if !s.Member && !isListed {
 			topics = append(topics, topic)
 		}
 	}
-	if will := c.master.wills.delayedDestination(c); !will.IsZero() {
+	if will := a.master.wills.delayedDestination(a); !will.IsZero() {
 		topics = append(topics, will.Name)
 	}
 	return topics

@@ -133,7 +133,7 @@ func TestEveryPermission(t *testing.T) {
 			return o.c.Send(&message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("hidden.there"), Properties: browse}, nil, nil)
 		}},
 		{"announce a producer", "w", func(o *client, _ string) error { return o.c.MaySend(queueNamed("t.q")) }},
-		{"announce a new queue", "a", func(o *client, n string) error { return o.local().mayCreateAll(queueNamed(n)) }},
+		{"announce a new queue", "a", func(o *client, n string) error { return o.local().auth().mayCreateAll(queueNamed(n)) }},
 		{"subscribe to a queue", "r", func(o *client, _ string) error { return subscribe(o, broker.Spec{Destination: queueNamed("t.q")}) }},
 		{"subscribe to a new queue", "ra", func(o *client, n string) error { return subscribe(o, broker.Spec{Destination: queueNamed(n)}) }},
 		{"subscribe to several, one hidden", "never", func(o *client, _ string) error {

@@ -11,13 +11,13 @@ import (
 )
 
 // mayCollect checks that a grant of the user covers every virtual topic that would feed a new queue.
-func (c *localConn) mayCollect(queue string) error {
-	p := c.Principal.Load()
-	topic := c.master.rules().Virtual.UncoveredTopic(p.Guard.Permissions, p.User, queue)
+func (a *authorizer) mayCollect(queue string) error {
+	p := a.Principal.Load()
+	topic := a.master.rules().Virtual.UncoveredTopic(p.Guard.Permissions, p.User, queue)
 	if topic == "" {
 		return nil
 	}
-	return c.checkAccess((*access.Guard).CheckAll, access.Read, message.Destination{Kind: message.Topic, Name: topic})
+	return a.checkAccess((*access.Guard).CheckAll, access.Read, message.Destination{Kind: message.Topic, Name: topic})
 }
 
 // opensTopic reports whether creating the dead letter queue of source would give a user the messages of a virtual topic

@@ -18,80 +18,72 @@ import (
 // mayEnd checks that the user may join and end an existing branch. The user who began the branch
 // may do so on any connection. If that user is no longer known, or if another user recovers a
 // prepared branch, the user needs the permissions for all operations of the branch.
-func (c *localConn) mayEnd(b *branch) error {
-	if !c.authEnabled() {
+func (a *authorizer) mayEnd(b *branch) error {
+	if !a.enabled() {
 		return nil
 	}
-	tx, prepared := c.master.branches.get(b)
+	tx, prepared := a.master.branches.get(b)
 	switch {
-	case tx != nil && c.hasUserOf(tx.c):
+	case tx != nil && a.hasUserOf(tx.c.auth()):
 		return nil
-	case tx != nil && prepared == nil, !c.mayPerform(c.master.cfg.Store.Touches(b.xid)), !c.mayUseDestinations(prepared):
-		return c.refuseBranch(b.xid)
-	case tx == nil && c.master.cfg.Store.Branch(b.xid).State == store.BranchPrepared:
-		_, err := c.mayUseRecorded(b.xid)
+	case tx != nil && prepared == nil, !a.mayPerform(a.master.cfg.Store.Touches(b.xid)), !a.mayUseDestinations(prepared):
+		return a.refuseBranch(b.xid)
+	case tx == nil && a.master.cfg.Store.Branch(b.xid).State == store.BranchPrepared:
+		_, err := a.mayUseRecorded(b.xid)
 		return err
 	}
 	return nil
 }
 
-// hasUserOf reports whether o is the same connection, or one on which the same user has logged in.
-func (c *localConn) hasUserOf(o *localConn) bool {
-	return o.is(c) || o.authEnabled() && c.mayReplace(o)
+// hasUserOf reports whether o belongs to the same connection, or to one on which the same user has logged in.
+func (a *authorizer) hasUserOf(o *authorizer) bool {
+	return o == a || o.enabled() && a.mayReplace(o)
 }
 
-// mayJoin is mayEnd for a connection that adds work to a branch. All work is checked again with the login that began
-// the branch, and two logins of one user can have different groups, from tokens or LDAP.
-//
-// A refusal makes an open branch fail. The client may not wait for the answer, and commit on the first connection
-// without the refused work.
-func (c *localConn) mayJoin(b *branch) error {
-	err := c.mayEnd(b)
-	tx, prepared := c.master.branches.get(b)
-	if tx == nil || prepared != nil || tx.c.connection == c.connection {
+// mayDecide checks that an operator may commit or roll back a prepared branch.
+func (a *authorizer) mayDecide(x store.Xid, commit bool) error {
+	if !a.enabled() {
+		return nil
+	}
+	b := a.master.branches.known(x)
+	if err := a.mayEnd(b); err != nil || commit {
 		return err
 	}
-	if err == nil && c.authEnabled() && c.UserRecord() != tx.c.UserRecord() {
-		err = broker.Errorf(broker.KindSecurity, "", "User %s is not authorized to join: transaction %s, which began under a login with other groups or login modules", c.Principal.Load().User.User, b.xid)
-	}
-	if err != nil {
-		tx.Fail(err)
-	}
-	return err
+	return a.mayRollBack(b)
 }
 
-func (c *localConn) refuseBranch(x store.Xid) error {
-	return broker.Errorf(broker.KindSecurity, "", "User %s is not authorized to end: transaction %s", c.Principal.Load().User.User, x)
+func (a *authorizer) refuseBranch(x store.Xid) error {
+	return broker.Errorf(broker.KindSecurity, "", "User %s is not authorized to end: transaction %s", a.Principal.Load().User.User, x)
 }
 
 // mayRollBack adds a check to mayEnd: a rollback destroys the prepared messages, so the user must have sent them, or
 // be permitted to remove them. Messages without a recorded sender count as another user's.
-func (c *localConn) mayRollBack(b *branch) error {
-	tx, _ := c.master.branches.get(b)
-	if !c.authEnabled() || tx != nil && tx.c.Sender() == c.Sender() {
+func (a *authorizer) mayRollBack(b *branch) error {
+	tx, _ := a.master.branches.get(b)
+	if !a.enabled() || tx != nil && tx.c.Sender() == a.Sender() {
 		return nil
 	}
-	for _, t := range c.master.cfg.Store.Touches(b.xid) {
+	for _, t := range a.master.cfg.Store.Touches(b.xid) {
 		m, err := message.DecodeHeader(t.Header)
-		if err != nil || tx == nil && wireOf(m).Sender == c.Sender() {
+		if err != nil || tx == nil && wireOf(m).Sender == a.Sender() {
 			continue // a removal has no header
 		}
 		protected := func(to store.Target) bool { // the rules may have changed since the prepare
-			box := c.master.registry.boxOf(to.Queue)
-			if box == nil || c.mayDiscardAt(box.dest) {
+			box := a.master.registry.boxOf(to.Queue)
+			if box == nil || a.mayDiscardAt(box.dest) {
 				return false
 			}
 			var names []string
 			if box.durable != nil {
 				names = box.topicsOf(m)
 			}
-			return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !c.mayDiscardAt(message.Topics(name)) })
+			return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !a.mayDiscardAt(message.Topics(name)) })
 		}
 		d := m.Destination
-		mayDiscard := c.mayDiscardCopies(d) && (!d.Kind.IsTemp() || c.mayInspect(access.Read, d) == nil)
+		mayDiscard := a.mayDiscardCopies(d) && (!d.Kind.IsTemp() || a.mayInspect(access.Read, d) == nil)
 		if !mayDiscard || slices.ContainsFunc(t.Targets, protected) {
 			return broker.Errorf(broker.KindSecurity, "", "User %s is not authorized to end: transaction %s: the user is not the recorded sender of its messages, "+
-				"so a rollback needs read or admin on their destinations, or quorate transaction rollback", c.Principal.Load().User.User, b.xid)
+				"so a rollback needs read or admin on their destinations, or quorate transaction rollback", a.Principal.Load().User.User, b.xid)
 		}
 	}
 	return nil
@@ -99,19 +91,19 @@ func (c *localConn) mayRollBack(b *branch) error {
 
 // mayUseRecorded applies the record of recordUses, if the branch has one. Any user but its owner needs the permissions
 // for all recorded uses.
-func (c *localConn) mayUseRecorded(x store.Xid) (recorded bool, err error) {
-	if !c.master.retained.state.awaitLoaded() {
+func (a *authorizer) mayUseRecorded(x store.Xid) (recorded bool, err error) {
+	if !a.master.retained.state.awaitLoaded() {
 		return false, broker.NotServing()
 	}
-	record := c.master.retained.state.get(brokerRecords, endedBranchKey(x))
+	record := a.master.retained.state.get(brokerRecords, endedBranchKey(x))
 	fields := strings.Split(record, ";")
-	if fields[0] == hex.EncodeToString([]byte(c.Sender())) {
+	if fields[0] == hex.EncodeToString([]byte(a.Sender())) {
 		return record != "", nil
 	}
 	for _, text := range fields[1:] {
 		var u destinationUse
-		if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || c.mayAll(u.right, u.dest) != nil {
-			return true, c.refuseBranch(x)
+		if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || a.mayAll(u.right, u.dest) != nil {
+			return true, a.refuseBranch(x)
 		}
 	}
 	return record != "", nil
@@ -119,24 +111,24 @@ func (c *localConn) mayUseRecorded(x store.Xid) (recorded bool, err error) {
 
 // mayForget checks that the user may see and forget a branch that an operator has ended. A stored branch can record only
 // its queues. A permission for one of them is then enough, because the others may be the targets of a composite destination.
-func (c *localConn) mayForget(x store.Xid) error {
-	if !c.authEnabled() {
+func (a *authorizer) mayForget(x store.Xid) error {
+	if !a.enabled() {
 		return nil
 	}
-	if recorded, err := c.mayUseRecorded(x); recorded || err != nil {
+	if recorded, err := a.mayUseRecorded(x); recorded || err != nil {
 		return err
 	}
-	permitted := func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }
+	permitted := func(u destinationUse) bool { return a.mayAll(u.right, u.dest) == nil }
 	var queues []destinationUse
-	for _, u := range c.master.cfg.Store.Uses(x) {
-		if box := c.master.registry.boxOf(u.Queue); box != nil && u.Takes {
+	for _, u := range a.master.cfg.Store.Uses(x) {
+		if box := a.master.registry.boxOf(u.Queue); box != nil && u.Takes {
 			queues = append(queues, destinationUse{access.Read, box.dest})
 		} else if box != nil {
 			queues = append(queues, destinationUse{access.Write, box.dest})
 		}
 	}
 	if len(queues) > 0 && !slices.ContainsFunc(queues, permitted) {
-		return c.refuseBranch(x)
+		return a.refuseBranch(x)
 	}
 	return nil
 }
@@ -259,12 +251,12 @@ func (g *txWork) destinations() map[destinationUse]struct{} {
 
 // mayUseDestinations reports whether the user has the permissions for all destinations of a
 // prepared branch. prepared may be nil.
-func (c *localConn) mayUseDestinations(prepared *txWork) bool {
+func (a *authorizer) mayUseDestinations(prepared *txWork) bool {
 	if prepared == nil {
 		return true
 	}
 	for t := range prepared.touched {
-		if c.mayAll(t.right, t.dest) != nil {
+		if a.mayAll(t.right, t.dest) != nil {
 			return false
 		}
 	}
@@ -273,16 +265,16 @@ func (c *localConn) mayUseDestinations(prepared *txWork) bool {
 
 // mayPerform reports whether the user has the permissions for the stored operations of a prepared
 // branch.
-func (c *localConn) mayPerform(touches []store.Touch) bool {
+func (a *authorizer) mayPerform(touches []store.Touch) bool {
 	for _, t := range touches {
 		if t.Header != nil {
 			m, err := message.DecodeHeader(t.Header)
-			if err != nil || c.mayAll(access.Write, m.Destination) != nil {
+			if err != nil || a.mayAll(access.Write, m.Destination) != nil {
 				return false
 			}
 		}
 		if t.Queue != 0 {
-			if box := c.master.registry.boxOf(t.Queue); box != nil && c.mayReadStored(box.dest) != nil {
+			if box := a.master.registry.boxOf(t.Queue); box != nil && a.mayReadStored(box.dest) != nil {
 				return false
 			}
 		}

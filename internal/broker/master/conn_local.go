@@ -38,21 +38,22 @@ func (c *localConn) is(o *localConn) bool { return o != nil && c.connection == o
 // A connection is the state that the request queues of one client share.
 type connection struct {
 	broker.Client
-	master    *master
-	main      *localConn // the first request queue
-	id        uint64
-	since     time.Time
-	expected  atomic.Bool       // ExpectReconnect was called
-	left      atomic.Bool       // Leave was called
-	departing atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
-	discarded atomic.Int64      // see countDiscarded
-	done      chan struct{}     // closed when all resources of the connection are released
-	lastID    atomic.Uint64     // ID of the last delivery
-	room      *queue.ByteBudget // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once
-	opened    atomic.Uint64     // counts how often space became available in the byte budget
-	stats     counters
-	label     *trace.Label
-	refusals  refusals
+	master     *master
+	authorizer authorizer // see localConn.auth
+	main       *localConn // the first request queue
+	id         uint64
+	since      time.Time
+	expected   atomic.Bool       // ExpectReconnect was called
+	left       atomic.Bool       // Leave was called
+	departing  atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
+	discarded  atomic.Int64      // see countDiscarded
+	done       chan struct{}     // closed when all resources of the connection are released
+	lastID     atomic.Uint64     // ID of the last delivery
+	room       *queue.ByteBudget // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once
+	opened     atomic.Uint64     // counts how often space became available in the byte budget
+	stats      counters
+	label      *trace.Label
+	refusals   refusals
 
 	formerID, formerClient string // see precede
 
@@ -94,6 +95,7 @@ type connection struct {
 func (ms *master) newConn(info broker.ConnInfo, out broker.Outlet) *localConn {
 	shared := &connection{master: ms, since: ms.cfg.Now()}
 	shared.Init(ms.host, info, out)
+	shared.authorizer = authorizer{&shared.Caller, ms}
 	shared.main, shared.done = shared.newLine(), make(chan struct{})
 	shared.label = ms.trace.connectionLabel(shared.Info())
 	return shared.main
@@ -129,7 +131,7 @@ func (c *localConn) Close() {
 }
 
 func (c *localConn) Leave() {
-	if c.migrates() { // its next connection takes a free client id as proof that no commit is pending
+	if c.Migrates() { // its next connection takes a free client id as proof that no commit is pending
 		c.Cancel()
 		return
 	}
@@ -202,11 +204,12 @@ func (d *registry) durablesOfClient(client string) []store.Subscription {
 	return all
 }
 
-func (c *localConn) QueuesWith(prefix string) (all []string) {
-	reg := &c.master.registry
-	reg.mu.RLock()
-	defer reg.mu.RUnlock()
-	for name := range reg.queueNames.WithPrefix(prefix) {
+func (c *localConn) QueuesWith(prefix string) []string { return c.master.registry.queuesWith(prefix) }
+
+func (d *registry) queuesWith(prefix string) (all []string) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for name := range d.queueNames.WithPrefix(prefix) {
 		all = append(all, name)
 	}
 	return all

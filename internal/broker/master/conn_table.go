@@ -28,6 +28,19 @@ type connTable struct {
 	connected   map[string]bool // see RecentClients; nil until its first call
 }
 
+// A clientKey is unique among the open connections. For a bridge it includes the user's record. The client id of a
+// bridge is predictable, and the operator of this broker cannot change it, so another user must not be able to occupy it.
+// Two clusters with one brokerName have the same client ids, so the key includes their lineage too.
+type clientKey struct{ id, bridgeUser, neighbour string }
+
+func (c *localConn) clientKey() clientKey {
+	key := clientKey{id: c.Info().ClientID, bridgeUser: c.bridgeUser}
+	if c.negotiated {
+		key.neighbour = c.neighbour
+	}
+	return key
+}
+
 func (t *connTable) init(ms *master) {
 	t.master, t.closedStats = ms, map[string]ProtocolStats{}
 	t.clients, t.ids = map[clientKey]*localConn{}, map[string]*localConn{}
@@ -111,10 +124,10 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 
 // enter adds c to the table. It first closes the connections that c replaces.
 func (t *connTable) enter(c *localConn) error {
-	if err := c.mayConnectAsBridge(); err != nil {
+	if err := c.auth().mayConnectAsBridge(); err != nil {
 		return err
 	}
-	if err := c.mayUseClientID(); err != nil {
+	if err := c.auth().mayUseClientID(); err != nil {
 		return err
 	}
 	if err := t.awaitPredecessor(c); err != nil {
@@ -148,21 +161,21 @@ func (t *connTable) admit(c *localConn) (replaces *localConn, err error) {
 		return nil, &broker.Error{Kind: broker.KindNotMaster, Op: "connect", Detail: "the broker is stopping"}
 	}
 	info := c.Info()
-	if o := t.salvaged[info.ID]; o != nil && c.mayReplace(o) { // its blocked sends have outlasted awaitPredecessor
+	if o := t.salvaged[info.ID]; o != nil && c.auth().mayReplace(o.auth()) { // its blocked sends have outlasted awaitPredecessor
 		return o, nil
 	}
-	if o := t.salvaged[info.ClientID]; o != nil && info.Steal && c.mayReplace(o) {
+	if o := t.salvaged[info.ClientID]; o != nil && info.Steal && c.auth().mayReplace(o.auth()) {
 		return o, nil
 	}
 	if o := t.ids[info.ID]; o != nil {
-		if o.Info().User == info.User && o.localClient() == info.ClientID && c.mayReplace(o) {
+		if o.Info().User == info.User && o.localClient() == info.ClientID && c.auth().mayReplace(o.auth()) {
 			return o, nil
 		}
 		return nil, broker.Errorf(broker.KindInvalidClientID, "connect", "broker %s: connection id %s is in use by another user or client, from %s", t.master.cfg.Name, info.ID, o.Info().Remote)
 	}
 	if id := info.ClientID; id != "" {
 		if o := t.clients[c.clientKey()]; o != nil {
-			if info.Steal && c.mayReplace(o) {
+			if info.Steal && c.auth().mayReplace(o.auth()) {
 				return o, nil
 			}
 			return nil, broker.ActiveMQError(broker.KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", t.master.cfg.Name, id, o.Info().Remote)
@@ -201,7 +214,7 @@ func (t *connTable) checkNamesakesLocked(c *localConn) error {
 			continue
 		}
 		name := broker.NameOf(c.neighbour)
-		if c.mayReplace(o) {
+		if c.auth().mayReplace(o.auth()) {
 			return broker.Errorf(broker.KindInUse, "connect", "another neighbour of the broker %s has the brokerName %q too, so neither would get the other's messages: give each broker its own name", c.master.cfg.Name, name)
 		}
 		if c.master.host.ShouldLog("namesakes") {

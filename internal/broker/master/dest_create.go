@@ -12,10 +12,10 @@ import (
 
 func (c *localConn) Create(d message.Destination) error {
 	const op = "create"
-	if err := c.mayCreateAll(c.master.dotted(d)); err != nil {
+	if err := c.auth().mayCreateAll(c.master.dotted(d)); err != nil {
 		return err
 	}
-	if c.migrates() {
+	if c.Migrates() {
 		if err := c.master.sessions.checkClientFinds(op, d); err != nil {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
-	"github.com/quorate/quorate/internal/security/access"
 )
 
 // PathSeparators implements broker.Broker.
@@ -126,19 +125,6 @@ func (ps pathSeparators) queueAliases(virtual virtualTopics, queue string) (all 
 		}
 	}
 	return all
-}
-
-// mayReadAliases checks the read permission for the aliases of a queue.
-func (c *localConn) mayReadAliases(p *broker.Principal, check accessCheck, queue string) error {
-	if !c.master.separators.unconverted(queue) {
-		return nil
-	}
-	for _, alias := range c.master.separators.queueAliases(c.master.rules().virtualTopics(), queue) {
-		if err := check(p.Guard, p.User, access.Read, access.Destination{Kind: access.Queue, Name: alias}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // dotted is Host.Dotted, except for the names that are stored with separators.

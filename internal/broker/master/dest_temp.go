@@ -111,7 +111,7 @@ func (c *localConn) registerTemp(kind message.Kind, name string, origin tempOrig
 	}
 	if name == "" {
 		name = c.master.name("ID:")
-	} else if err := c.mayNameTemp(name); err != nil {
+	} else if err := c.auth().mayNameTemp(name); err != nil {
 		return message.Destination{}, err
 	}
 	d := message.Destination{Kind: kind, Name: name}
@@ -137,7 +137,7 @@ func (c *localConn) registerTemp(kind message.Kind, name string, origin tempOrig
 	if from := c.parkedByLocked(d); from != nil {
 		return d, c.unparkLocked(op, d, origin, from)
 	}
-	if c.mayBridge() != nil && c.master.detached.parkedLocked(d) != nil {
+	if c.auth().mayBridge() != nil && c.master.detached.parkedLocked(d) != nil {
 		return d, broker.Errorf(broker.KindInUse, op, "%s belongs to a bridge that is disconnected", d)
 	}
 	taken, err := c.master.registry.chargeDestination(op, d, c.creator())
@@ -161,8 +161,8 @@ func (c *localConn) announceTempLocked(d message.Destination, origin tempOrigin,
 // mayOwnTemp checks the permission to create a temporary destination. A client that has had it before a planned disconnect,
 // or at the previous master, keeps it while it may read it, as an open connection does.
 func (c *localConn) mayOwnTemp(d message.Destination, had bool) error {
-	err := c.may(access.Create, d)
-	if err == nil || c.may(access.Read, d) != nil {
+	err := c.auth().may(access.Create, d)
+	if err == nil || c.auth().may(access.Read, d) != nil {
 		return err
 	}
 	c.master.registry.mu.RLock()
@@ -318,7 +318,7 @@ func (o *ownership) added(d message.Destination) Event {
 		e.origin = *origin
 	}
 	if e.Conn.Info().Via == "" {
-		e.origin.owner = e.Conn.ownerKey()
+		e.origin.owner = e.Conn.auth().ownerKey()
 	}
 	return e
 }
@@ -382,7 +382,7 @@ func (ds *detached) parkedLocked(dest message.Destination) *mailbox {
 // parkedByLocked returns the detached client whose parked queue c may continue, or nil.
 func (c *localConn) parkedByLocked(dest message.Destination) *detachedClient {
 	for _, d := range c.master.detached.clients {
-		if box := d.parked[dest]; box != nil && c.mayUnpark(box.owner) {
+		if box := d.parked[dest]; box != nil && c.auth().mayUnpark(box.owner) {
 			return d
 		}
 	}

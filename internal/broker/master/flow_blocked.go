@@ -161,11 +161,11 @@ func (b *blockedSend) refuse() error {
 	b.failed = true
 	why, dest := b.why, b.dest.String()
 	if o, ok := why.(*queueFull); ok {
-		dest = b.c.nameOf(o.box)
+		dest = b.c.auth().nameOf(o.box)
 		why = o.named(dest)
 	}
 	text := b.stopMessage(why, dest)
-	if _, shared := b.why.(*limit); !shared || b.c.mayReadEverything() { // the usage names other destinations and their clients
+	if _, shared := b.why.(*limit); !shared || b.c.auth().mayReadEverything() { // the usage names other destinations and their clients
 		text += ": " + b.why.describeUsage(b.u.master)
 	}
 	if b.timeout > 0 {

@@ -407,7 +407,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 			continue
 		}
 		if !waits || o.tooLarge() {
-			return nil, o.named(c.nameOf(o.box)).refuse(op)
+			return nil, o.named(c.auth().nameOf(o.box)).refuse(op)
 		}
 		if b == nil {
 			b = c.master.usage.block(c, o.box.dest, o, first)
@@ -462,5 +462,5 @@ func (c *localConn) checkKeepable(op string, s *outgoing) error {
 			return nil
 		}
 	}
-	return broker.Errorf(broker.KindResourceLimit, op, "the message has %d bytes, and the maxQueueBytes of %s is %d", pendingVolume(&e, s.msg).bytes, c.nameOf(box), p.QueueBytes)
+	return broker.Errorf(broker.KindResourceLimit, op, "the message has %d bytes, and the maxQueueBytes of %s is %d", pendingVolume(&e, s.msg).bytes, c.auth().nameOf(box), p.QueueBytes)
 }

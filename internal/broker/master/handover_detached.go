@@ -55,7 +55,7 @@ func (ds *detached) holder(c *localConn) *detachedClient {
 
 // of returns the detached client whose objects c may take over, or nil.
 func (ds *detached) of(c *localConn) *detachedClient {
-	if d := ds.clients[c.Info().ID]; d != nil && d.conn.Info().User == c.Info().User && c.mayReplace(d.conn) {
+	if d := ds.clients[c.Info().ID]; d != nil && d.conn.Info().User == c.Info().User && c.auth().mayReplace(d.conn.auth()) {
 		return d
 	}
 	return nil
@@ -202,7 +202,7 @@ func (c *localConn) detachedLocked(spec *broker.Spec) *subscription {
 		return nil
 	}
 	old := d.subs[spec.ID]
-	if old == nil || !selectsAlike(&old.spec, spec) || !c.mayReadTopicsOf(old) {
+	if old == nil || !selectsAlike(&old.spec, spec) || !c.auth().mayReadTopicsOf(old) {
 		return nil
 	}
 	return old
@@ -299,18 +299,13 @@ func (ds *detached) refresh() {
 	for _, d := range ds.clients {
 		d.conn.Principal.Store(ds.master.deferred.principalFor(d.conn.UserRecord()))
 		for _, s := range d.subs {
-			if !d.conn.mayReadTopicsOf(s) {
+			if !d.conn.auth().mayReadTopicsOf(s) {
 				d.until = time.Time{}
 			}
 		}
 	}
 	ds.master.registry.mu.Unlock()
 	ds.expire(time.Now())
-}
-
-// mayReadTopicsOf reports whether the user may read all topics that s has joined. The registry's lock is held.
-func (c *localConn) mayReadTopicsOf(s *subscription) bool {
-	return !slices.ContainsFunc(s.topics, func(t *topic) bool { return c.mayRead(t.dest, false) != nil })
 }
 
 // run deletes the detached objects that exceed their limits. It is idle while there are

@@ -160,7 +160,7 @@ func (im *importer) subscription(d *detachedClient, c *handover.Client, carried 
 	}
 	var readable, forbidden []queue.Carried
 	for _, m := range carried.Messages {
-		if reader.mayReceive(from, m.Value.(*message.Message).Destination) {
+		if reader.auth().mayReceive(from, m.Value.(*message.Message).Destination) {
 			readable = append(readable, m)
 		} else {
 			forbidden = append(forbidden, m)
@@ -189,7 +189,7 @@ func (d *detachedClient) restoreSubscription(spec broker.Spec, complete bool) (*
 	if all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTopic() }); err != nil || len(all) == 0 {
 		return nil, broker.Errorf(broker.KindInvalidDestination, op, "%s names no topic", spec.Destination)
 	}
-	if err := d.conn.maySubscribe(all, false, nil); err != nil { // virtual topics affect only the names of queues
+	if err := d.conn.auth().maySubscribe(all, false, nil); err != nil { // virtual topics affect only the names of queues
 		return nil, err
 	}
 	reg := &d.conn.master.registry

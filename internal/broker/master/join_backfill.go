@@ -155,7 +155,7 @@ func (f *backfill) lostPermission() bool {
 	case now == f.principal:
 		return false
 	}
-	return f.hasBacklogs || f.sub.mayWantRetained() || f.sub.conn.mayReadDurable(*f.box.durable) != nil
+	return f.hasBacklogs || f.sub.mayWantRetained() || f.sub.conn.auth().mayReadDurable(*f.box.durable) != nil
 }
 
 func (f *backfill) buffered() []*message.Message { return f.sub.bufferedFor(f.box) }

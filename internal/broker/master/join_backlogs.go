@@ -184,7 +184,7 @@ func (r *backlogReader) takes(from *mailbox, m *message.Message) bool {
 			return false
 		}
 		certain := recorded || slices.Contains(sent, to) && from.subscribesTo(to.Name)
-		return certain || r.sub.conn.mayReadStored(from.dest) == nil
+		return certain || r.sub.conn.auth().mayReadStored(from.dest) == nil
 	}
 	return wanted(from.destination(m), false) || // one copy may belong to several topics
 		slices.ContainsFunc(from.topicsOf(m), func(name string) bool { return wanted(message.Topics(name), m.Blank&message.ReachedKnown != 0) })

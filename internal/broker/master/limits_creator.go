@@ -34,7 +34,7 @@ func (c *localConn) creator() creator {
 	if c == nil || c == c.master.scheduler.c {
 		return creator{outsider: c != nil}
 	}
-	return creator{limited: true, user: c.account(resDestination), outsider: !c.usesSessions() && c.Info().Via == "" && !c.isPermittedMigration()}
+	return creator{limited: true, user: c.account(resDestination), outsider: c.auth().isOutsider()}
 }
 
 // creator returns the creator of the destinations that the subscription names.
@@ -79,7 +79,7 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 		if d.Kind != message.Queue && d.Kind != message.Topic {
 			continue
 		}
-		if c.isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips sessions.checkQueue, but the due message does not
+		if c.auth().isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips sessions.checkQueue, but the due message does not
 			continue
 		}
 		// The scheduler handles other errors when the message is due.

@@ -62,7 +62,7 @@ func (t *connTable) hasSuccessor(c *localConn) bool {
 		if open == nil || !open.isClient() || open.edgeLost() {
 			continue
 		}
-		if open.Info().Node != own.node && c.mayReplace(open) { // it may have left lastLogins
+		if open.Info().Node != own.node && c.auth().mayReplace(open.auth()) { // it may have left lastLogins
 			return true
 		}
 	}

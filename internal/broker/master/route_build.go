@@ -53,7 +53,7 @@ func (b *routeBuilder) list(ctx context.Context, op string, l leg, from *localCo
 	if b.dryRun || l.box != nil {
 		return
 	}
-	if permitted := from.creator().limited && from.mayCreate(l.to) == nil; !permitted {
+	if permitted := from.creator().limited && from.auth().mayCreate(l.to) == nil; !permitted {
 		return
 	}
 	if b.postpones(l) {
@@ -92,19 +92,6 @@ func (r *router) listMirrors(queue message.Destination) {
 	}
 }
 
-// mayFollow checks that the user may create the destination of a leg, unless it exists.
-func (c *localConn) mayFollow(rt *route, l leg) error {
-	if l.box != nil || l.mirrored {
-		return nil
-	}
-	err := c.mayCreate(l.to)
-	if err != nil && !l.from.IsZero() { // the target of a composite destination may be about to be created
-		rt.rules.awaitDeclared()
-		err = c.mayCreate(l.to)
-	}
-	return err
-}
-
 // A routeBuilder finds the targets for the legs of one route. A target that several legs lead to gets one copy.
 type routeBuilder struct {
 	master      *master
@@ -126,7 +113,7 @@ func (b *routeBuilder) add(ctx context.Context, op string, l leg, from *localCon
 	if b.postpones(l) {
 		return nil
 	}
-	err := from.mayFollow(b.rt, l)
+	err := from.auth().mayFollow(b.rt, l)
 	if err != nil {
 		return err
 	}

@@ -23,13 +23,13 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []br
 	boxes := reg.withoutBackfilling(slices.Collect(maps.Values(reg.subs))) // they would miss a bridge's backlog
 	reg.mu.RUnlock()
 	for _, box := range boxes {
-		if c.mayReadStored(box.dest) == nil || c.mayWatch(box.dest) {
+		if c.auth().mayReadStored(box.dest) == nil || c.auth().mayWatch(box.dest) {
 			durables = append(durables, *box.durable)
 		}
 	}
 	for _, other := range c.master.conns.list() {
 		for _, s := range other.subscriptions() {
-			if spec := s.spec; isNonDurableDemand(&spec) && c.mayWatch(spec.Destination) {
+			if spec := s.spec; isNonDurableDemand(&spec) && c.auth().mayWatch(spec.Destination) {
 				spec.ID, spec.Value = s.ID(), nil
 				consumers = append(consumers, spec)
 			}
@@ -42,18 +42,6 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []br
 func isNonDurableDemand(s *broker.Spec) bool {
 	ofApplication := s.Destination.Kind == message.Topic && !broker.IsAdvisory(s.Destination)
 	return ofApplication && !s.IsDurable() && !isPlaceholder(s)
-}
-
-// mayWatch reports whether the connection may read the advisories about a topic's consumers. It needs no
-// permission for the topic itself, because a bridge deletes its subscription for a subscriber that it cannot see.
-func (c *localConn) mayWatch(d message.Destination) bool {
-	list, err := d.Split()
-	if err != nil {
-		return false
-	}
-	return !slices.ContainsFunc(list, func(one message.Destination) bool {
-		return c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: broker.AdvisoryPrefix + "Consumer.Topic." + one.Name}) != nil
-	})
 }
 
 // maxQueueFilter is the length of the longest filter that an advisory passes on. It must fit into an OpenWire string.
@@ -373,7 +361,7 @@ func (a *virtualAudit) check() {
 
 func (c *localConn) VirtualTopicDemand() (consumers []broker.Spec) {
 	for _, e := range c.master.advisor.virtualConsumers() {
-		if e.Destination.Kind == message.Topic && c.mayWatch(e.Destination) {
+		if e.Destination.Kind == message.Topic && c.auth().mayWatch(e.Destination) {
 			consumers = append(consumers, broker.Spec{ID: e.virtual.id, Destination: e.Destination, Via: e.virtual.via})
 		}
 	}

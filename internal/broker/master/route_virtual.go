@@ -170,7 +170,7 @@ func (b *mailbox) accepts(m *message.Message, from *localConn) bool {
 
 // selected reports whether one of a queue's consumers selects a message. A migration or an import wants no future messages.
 func (b *mailbox) selected(m *message.Message, _ *localConn) bool {
-	return slices.ContainsFunc(b.consumers(), func(l *source) bool { return selects(l.sub.selector, m) && !l.sub.conn.migrates() })
+	return slices.ContainsFunc(b.consumers(), func(l *source) bool { return selects(l.sub.selector, m) && !l.sub.conn.Migrates() })
 }
 
 // local is the condition that a message was not forwarded by another broker.

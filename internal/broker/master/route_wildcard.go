@@ -108,7 +108,7 @@ func (t *topic) overlappingSubscribers() *subscriberSet {
 
 // sees reports whether a subscription to p consumes from the destination d.
 func (s *subscription) sees(p, d message.Destination) bool {
-	return s.matchesUnder(s.conn.virtualTopics(), p, d) && s.conn.mayReadMatch(d) == nil
+	return s.matchesUnder(s.conn.virtualTopics(), p, d) && s.conn.auth().mayReadMatch(d) == nil
 }
 
 // matchesUnder is like sees, for the given virtual topics and without the permission check.
@@ -126,15 +126,6 @@ func (s *subscription) matchesUnder(virtual virtualTopics, p, d message.Destinat
 		return false // the copies in the wildcard queue of a virtual topic belong to the consumers of that name
 	}
 	return true
-}
-
-// mayReadMatch checks the permission for a destination that a subscription matches. A queue with
-// wildcards can hold the copies from many topics, so it needs the permission for its whole name.
-func (c *localConn) mayReadMatch(d message.Destination) error {
-	if d.Kind == message.Queue && hasWildcard(d.Name) {
-		return c.mayAll(access.Read, d)
-	}
-	return c.may(access.Read, d)
 }
 
 // wildcardQueues returns the existing queues with wildcards in their names that a consumer of the
@@ -167,19 +158,12 @@ func (s *subscription) isApplication() bool { return !s.ofBridge() && !s.conn.is
 func (s *subscription) ofBridge() bool { return s.spec.Via != "" || s.conn.Info().Via != "" }
 
 // isTool reports whether the connection belongs to the broker itself, a migration or an import.
-func (c *localConn) isTool() bool { return c.Info().Protocol == internalProtocol || c.migrates() }
-
-func (c *localConn) migrates() bool {
-	return strings.HasPrefix(c.Info().ID, broker.MigrationConnPrefix)
-}
-
-// isPermittedMigration guards a migration's precedence over other consumers, because any client can choose its connection id.
-func (c *localConn) isPermittedMigration() bool { return c.migrates() && c.mayMigrate() == nil }
+func (c *localConn) isTool() bool { return c.Info().Protocol == internalProtocol || c.Migrates() }
 
 // virtualTopics returns the virtual topics that decide which names are patterns for the connection's
 // consumers. A migration moves one queue at a time, so every name is that of a consumer queue.
 func (c *localConn) virtualTopics() virtualTopics {
-	if c.migrates() {
+	if c.Migrates() {
 		return virtualTopics{{Name: ">"}}
 	}
 	return c.master.rules().virtualTopics()
@@ -196,7 +180,7 @@ func (s *subscription) createWildcardQueue(d message.Destination) error {
 	if !s.conn.virtualTopics().feed(d) || !s.isApplication() {
 		return nil
 	}
-	if err := cmp.Or(s.conn.mayAll(access.Read, d), s.conn.mayCreate(d)); err != nil {
+	if err := cmp.Or(s.conn.auth().mayAll(access.Read, d), s.conn.auth().mayCreate(d)); err != nil {
 		if ms := s.conn.master; !s.deniedQueue.Swap(true) && ms.host.ShouldLog("wildcard queue") {
 			ms.cfg.Logger.Warn("A wildcard consumer gets no copies of its own from a virtual topic", "queue", broker.Clip(d.Name), "user", s.conn.Info().User, "error", err)
 		}
@@ -226,7 +210,7 @@ func (ms *master) createDeniedQueues() {
 // pinNames makes reloads preserve the meaning of the queue names in all until the subscription ends; see
 // checkConsumers. It reports false if a reload has already replaced rules.
 func (s *subscription) pinNames(all []message.Destination, rules *ruleSet) bool {
-	if s.conn.migrates() || !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind == message.Queue }) {
+	if s.conn.Migrates() || !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind == message.Queue }) {
 		return true
 	}
 	reg := &s.conn.master.registry
@@ -283,7 +267,7 @@ func (s *subscription) changesMeaning(d message.Destination, old, next virtualTo
 	becomesConsumerQueue := watches && !old.feed(d) && next.feed(d)
 	createsQueue := becomesConsumerQueue && s.isApplication() && !s.spec.Browser
 	gainsAlias := func(queue string) bool {
-		return s.conn.authEnabled() && slices.ContainsFunc(ms.separators.queueAliases(next, queue), func(alias string) bool {
+		return s.conn.auth().enabled() && slices.ContainsFunc(ms.separators.queueAliases(next, queue), func(alias string) bool {
 			return !slices.Contains(ms.separators.queueAliases(old, queue), alias)
 		})
 	}

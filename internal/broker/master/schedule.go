@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -51,16 +52,16 @@ func (c *localConn) attachSchedule(s *outgoing, plan *schedule.Plan) error {
 	if slices.ContainsFunc(list, ms.host.ManagesJobs) {
 		return broker.Errorf(broker.KindInvalidDestination, "send", "%s: %s accepts only direct requests, not messages to a list of names", s.msg.Destination, broker.JobDestination)
 	}
-	if err := c.mayRoute(s.msg.Destination, s.msg); err != nil { // check now, because the broker creates missing destinations itself when the message is due
+	if err := c.auth().mayRoute(s.msg.Destination, s.msg, c); err != nil { // check now, because the broker creates missing destinations itself when the message is due
 		return err
 	}
 	if err := c.createScheduled(c.Ctx, s.msg); err != nil {
 		return err
 	}
-	if err := c.checkFormerOwner(c.Ctx, s.msg); err != nil {
+	if err := c.auth().checkFormerOwner(s.msg); err != nil {
 		return err
 	}
-	if s.msg = c.withOwner(s.msg); c.isPermittedMigration() {
+	if s.msg = c.withOwner(s.msg); c.auth().isPermittedMigration() {
 		ms.scheduler.markImported(s.msg, *plan)
 		if err := ms.scheduler.ids.prepareForMigratedJobs(); err != nil {
 			return err
@@ -119,7 +120,7 @@ func (c *localConn) withoutOldJob(s *outgoing, m *message.Message) *message.Mess
 	if _, delivered := m.Property(propJob); !delivered || s.only != nil {
 		return m
 	}
-	passedOn := s.producer.Forwarded || s.kind == copiedSend || c.migrates()
+	passedOn := s.producer.Forwarded || s.kind == copiedSend || c.Migrates()
 	if passedOn || !slices.ContainsFunc(m.Properties, requestsSchedule) {
 		return m
 	}
@@ -259,4 +260,22 @@ func (s *scheduler) occurrenceOf(m *message.Message, j *store.Job, plan *schedul
 		return asResent(&c)
 	}
 	return &c
+}
+
+// withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
+// value that the client supplied is removed.
+func (c *localConn) withOwner(m *message.Message) *message.Message {
+	if c.auth().enabled() && !strings.HasPrefix(c.scheduledBy, byOperator) {
+		user, name := c.Principal.Load().User, ""
+		if user.Proven() {
+			name = user.User
+		}
+		m = m.With(propOwner, name)
+		m.Properties = append(m.Properties, message.Property{Name: propOwner, Value: user.Record()})
+		return m
+	}
+	if c.Info().Protocol == internalProtocol {
+		return m.With(propOwner, []byte(cmp.Or(c.scheduledBy, byOperator)))
+	}
+	return m.With(propOwner, []byte(c.recordOrClaim()))
 }

@@ -66,7 +66,7 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 		}
 		ask := *m
 		ask.ReplyTo = c.master.dotted(m.ReplyTo)
-		if err = c.maySendAll(ask.ReplyTo); err == nil {
+		if err = c.auth().maySendAll(ask.ReplyTo); err == nil {
 			err = c.awaitRequests()
 		}
 		if err == nil {
@@ -84,7 +84,7 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 		}
 	case actionRemoveAll:
 		if err = c.awaitRequests(); err == nil {
-			err = c.master.scheduler.discardJobs(c.canceling(), from, to, func(j *store.Job) bool { return c.mayRemove(j) == nil })
+			err = c.master.scheduler.discardJobs(c.canceling(), from, to, func(j *store.Job) bool { return c.auth().mayRemove(j) == nil })
 		}
 	}
 	if err == nil {
@@ -134,8 +134,7 @@ func dueRange(m *message.Message) (from, to int64, err error) {
 func (c *localConn) browseJobs(from, to int64, ask *message.Message) error {
 	memory := c.Budget().Hold(budget.Browse, c.Ctx.Done())
 	defer memory.Release()
-	sender := jobSender{conn: c.master.internalConn("")}
-	defer sender.conn.Cancel()
+	var sender jobSender
 	return c.master.scheduler.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
 			if err := memory.Resize(0); err != nil { // lets other browsers take a turn
@@ -159,13 +158,13 @@ func (c *localConn) browseJobs(from, to int64, ask *message.Message) error {
 // missesJob reports whether a BROWSE request would omit one of the first jobs. One page is enough
 // for quorate migrate, which asks again after it has removed the jobs that it can see.
 func (c *localConn) missesJob() (missed bool) {
-	if !c.authEnabled() && !c.master.cfg.NoScheduler {
+	if !c.auth().enabled() && !c.master.cfg.NoScheduler {
 		return false
 	}
 	_, err := c.master.scheduler.readPage(store.JobPos{}, math.MaxInt64, func(page []store.Job) error {
 		missed = c.master.cfg.NoScheduler || slices.ContainsFunc(page, func(j store.Job) bool {
 			m, err := message.DecodeHeader(j.Header)
-			return err != nil || c.mayManage(access.Read, m) != nil
+			return err != nil || c.auth().mayManage(access.Read, m) != nil
 		})
 		return nil
 	})
@@ -232,7 +231,7 @@ func (c *localConn) reachAnswer(m *message.Message) string {
 		d.Kind = message.Topic
 	}
 	var all reach
-	err := c.mayMigrate()
+	err := c.auth().mayMigrate()
 	if err == nil {
 		all, err = c.master.rules().reachOf(d)
 	}
@@ -284,7 +283,7 @@ func (c *localConn) checkListedJob(name string, due int64) error {
 // repetition. Unlike an application's request, it is refused if the bin cannot keep the job.
 func (c *localConn) removeMovedJob(name string, n store.JobID, due int64) error {
 	if c.master.cfg.Bin.Keep > 0 {
-		if err := c.mayMigrate(); err != nil {
+		if err := c.auth().mayMigrate(); err != nil {
 			return broker.Errorf(broker.KindSecurity, "remove job", "nothing was changed, because the bin cannot keep the job: %v", err)
 		}
 	}
@@ -301,7 +300,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	if err != nil {
 		return nil, &broker.Error{Kind: broker.KindInternal, Op: "browse jobs", Detail: jobName(j.ID), Err: err}
 	}
-	if err := c.mayManage(access.Read, m); err != nil {
+	if err := c.auth().mayManage(access.Read, m); err != nil {
 		return nil, err
 	}
 	if j.BodySize > budget.Free {
@@ -334,15 +333,15 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 
 // sendReply sends the broker's reply to a request of the connection.
 func (c *localConn) sendReply(m *message.Message) error {
-	m = c.stripForgedAdvisory(m)                       // the client chooses the destination, and the properties of its own jobs
-	if c.authEnabled() && !c.ownsTemp(m.Destination) { // others may take the reply for a message of the job's sender
+	m = c.auth().stripForgedAdvisory(m)                          // the client chooses the destination, and the properties of its own jobs
+	if c.auth().enabled() && !c.auth().ownsTemp(m.Destination) { // others may take the reply for a message of the job's sender
 		if hasFailed(m) {
-			m = c.stripForgedOrigin(m)
+			m = c.auth().stripForgedOrigin(m, c)
 		}
 		m = broker.WithUserID(m, c.assignedUserID())
 	}
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
-	if err := c.mayRoute(m.Destination, m); err != nil {
+	if err := c.auth().mayRoute(m.Destination, m, c); err != nil {
 		return err
 	}
 	if _, err := c.master.router.routeFor(c.Ctx, "browse jobs", m.Destination, m, c); err != nil {
@@ -382,7 +381,7 @@ func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 		return 0, err
 	}
 	if !isJobID {
-		return c.master.scheduler.jobOfMessage(op, name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
+		return c.master.scheduler.jobOfMessage(op, name, func(m *message.Message) error { return c.auth().mayManage(access.Delete, m) })
 	}
 	j, err := c.master.cfg.Store.Job(n)
 	if errors.Is(err, store.ErrNoJob) {
@@ -390,5 +389,19 @@ func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 	} else if err != nil {
 		return 0, jobError(op, name, err)
 	}
-	return n, c.mayRemove(&j)
+	return n, c.auth().mayRemove(&j)
+}
+
+// ignoresRequest confirms a scheduler or statistics request without executing it, if another broker has
+// forwarded it. Its sender is unknown, and must not get the permissions of the bridge's user. An error
+// would stop the bridge, and with it the messages of other senders.
+func (c *localConn) ignoresRequest(m *message.Message, done func(error)) bool {
+	if !c.auth().enabled() || local(m, c) {
+		return false
+	}
+	if c.master.host.ShouldLog("forwarded request") {
+		c.master.cfg.Logger.Warn("Ignoring a request that another broker has forwarded: send it directly to this broker", "destination", broker.Clip(m.Destination.String()), "remote", c.Info().Remote)
+	}
+	c.submit(&op{name: "send", done: done})
+	return true
 }

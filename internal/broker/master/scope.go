@@ -18,7 +18,7 @@ import (
 // request for them fails with KindSecurity. The totals of the broker name no destination, and are the same for all users.
 type Scope struct {
 	b    *Broker
-	user *localConn // checks the permissions, and owns no resources; nil permits everything
+	user *authorizer // nil permits everything
 }
 
 // Scope returns the broker within the current permissions of a user. If p is nil, the scope is the whole broker.
@@ -36,10 +36,7 @@ func (b *Broker) Scope(p *broker.Principal) (*Scope, error) {
 	if p.Guard.AllowsEverywhere(p.User, access.Read, access.Write, access.Delete) {
 		return &Scope{b: b}, nil
 	}
-	user := ms.newConn(broker.ConnInfo{Protocol: internalProtocol, User: p.User.User}, broker.DiscardOutlet{})
-	user.Ctx, user.Cancel = ms.ctx, func() {}
-	user.Principal.Store(p)
-	return &Scope{b: b, user: user}, nil
+	return &Scope{b: b, user: ms.newAuthorizer(p.User.User, p)}, nil
 }
 
 type scopeKey struct{}
@@ -49,9 +46,9 @@ func (s *Scope) into(ctx context.Context) context.Context {
 	return context.WithValue(ctx, scopeKey{}, s.user)
 }
 
-// scopeOf returns the connection that checks the permissions for an operator's request. It is nil if all are granted.
-func scopeOf(ctx context.Context) *localConn {
-	user, _ := ctx.Value(scopeKey{}).(*localConn)
+// scopeOf returns the authorizer for an operator's request. It is nil if all are granted.
+func scopeOf(ctx context.Context) *authorizer {
+	user, _ := ctx.Value(scopeKey{}).(*authorizer)
 	return user
 }
 

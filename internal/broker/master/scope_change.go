@@ -113,7 +113,7 @@ func (s *Scope) ResetStatistics(d message.Destination) error {
 // Post checks the message like a client's.
 func (s *Scope) Post(ctx context.Context, m *message.Message) (id string, err error) {
 	if s.user != nil {
-		if err := s.user.MaySend(m.Destination); err != nil {
+		if err := s.user.maySendNamed(m.Destination); err != nil {
 			return "", err
 		}
 	}
@@ -123,7 +123,7 @@ func (s *Scope) Post(ctx context.Context, m *message.Message) (id string, err er
 // PostBatch is like Post.
 func (s *Scope) PostBatch(ctx context.Context, batch Batch) (int, error) {
 	if s.user != nil {
-		if err := s.user.MaySend(batch.To); err != nil {
+		if err := s.user.maySendNamed(batch.To); err != nil {
 			return 0, err
 		}
 	}
@@ -227,16 +227,4 @@ func (s *Scope) Reschedule(ctx context.Context, id string, due time.Time) error 
 
 func (s *Scope) EndBranch(ctx context.Context, name string, commit bool) error {
 	return s.b.EndBranch(s.into(ctx), name, commit)
-}
-
-// mayDecide checks that an operator may commit or roll back a prepared branch. c may be nil.
-func (c *localConn) mayDecide(x store.Xid, commit bool) error {
-	if !c.authEnabled() {
-		return nil
-	}
-	b := c.master.branches.known(x)
-	if err := c.mayEnd(b); err != nil || commit {
-		return err
-	}
-	return c.mayRollBack(b)
 }

@@ -109,7 +109,7 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	if err := c.maySend(m.Destination); err != nil {
 		return false, err
 	}
-	if err := c.checkMovedOrigin(m); err != nil {
+	if err := c.auth().checkMovedOrigin(m, c); err != nil {
 		return false, err
 	}
 	if err := checkRetainable(m); err != nil && s.only == nil {

@@ -158,7 +158,7 @@ func (c *localConn) admitNow(op string, s *outgoing) (room reservation, full *qu
 		if full = room.takeSettled(c.Ctx); full == nil {
 			return room, nil, nil
 		}
-		full.alias = c.nameOf(full.box)
+		full.alias = c.auth().nameOf(full.box)
 	}
 	c.master.admission.release(s.size)
 	return nil, full, err

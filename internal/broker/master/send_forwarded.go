@@ -9,10 +9,8 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
-	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -366,27 +364,9 @@ func (c *localConn) mayDiscard(d message.Destination) bool {
 	now, rules, last := permit{c.Principal.Load(), d}, c.master.rules(), &c.pipe.discardPermit
 	if last.permit != now || last.rules != rules.serial {
 		hasCopies := rules.applyTo(d) || d.Composite()
-		*last = discardPermit{now, rules.serial, c.mayDiscardAt(d) && (!hasCopies || c.mayDiscardCopies(d))}
+		*last = discardPermit{now, rules.serial, c.auth().mayDiscardAt(d) && (!hasCopies || c.auth().mayDiscardCopies(d))}
 	}
 	return last.allowed
-}
-
-// mayDiscardAt is mayDiscard without the routing rules.
-func (c *localConn) mayDiscardAt(d message.Destination) bool {
-	oneQueue := !d.Kind.IsTopic() && !d.Composite()
-	return c.mayAll(access.Delete, d) == nil || oneQueue && c.mayAll(access.Read, d) == nil
-}
-
-// mayDiscardCopies is mayDiscardAt for all destinations that the rules lead to. It covers the future consumer queues
-// of virtual topics, so that a resend has the same keys.
-func (c *localConn) mayDiscardCopies(d message.Destination) bool {
-	rt, virtual, err := c.master.router.planRoute("send", d)
-	if err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return !c.mayDiscardAt(l.to) }) {
-		return false
-	}
-	return !slices.ContainsFunc(virtual, func(v *policy.VirtualTopic) bool {
-		return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.QueuesOf(v.Name)})
-	})
 }
 
 // A discardPermit caches the last result of mayDiscard.

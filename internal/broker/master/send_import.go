@@ -9,7 +9,7 @@ import (
 
 func (c *localConn) SendTo(sub broker.Subscription, m *message.Message, failed uint32, in broker.Tx, done func(error)) error {
 	to, tx := sub.(*subscription), transactionOf(in)
-	if err := c.mayImport(m.Destination); err != nil {
+	if err := c.auth().mayImport(m.Destination); err != nil {
 		return err
 	}
 	box := to.storedMailbox()

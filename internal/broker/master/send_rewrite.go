@@ -18,7 +18,8 @@ import (
 // withoutForgeries removes the headers that only a broker may set, and assigns the sender. Messages of
 // all protocols pass through it. On an internal connection, the sender that the broker has set is kept.
 func (c *localConn) withoutForgeries(m *message.Message) *message.Message {
-	m = c.stripForgedAdvisory(c.stripForgedOrigin(c.master.advisor.stripForeign(m)))
+	m = c.auth().stripForgedOrigin(c.master.advisor.stripForeign(m), c)
+	m = c.auth().stripForgedAdvisory(m)
 	if c.Info().Protocol == internalProtocol {
 		return broker.WithUserID(m, m.UserID)
 	}
@@ -32,20 +33,20 @@ func (c *localConn) withoutForgeries(m *message.Message) *message.Message {
 // data. A resumed move recognizes its scheduled messages by their properties. With Config.UserIDs, consumers
 // trust every JMSXUserID, so none is kept.
 func (c *localConn) keepsUserProperty(m *message.Message) bool {
-	if c.master.cfg.UserIDs || !c.migrates() {
+	if c.master.cfg.UserIDs || !c.Migrates() {
 		return false
 	}
 	if _, has := m.Property(broker.PropUserID); !has || m.UserID != "" {
 		return false
 	}
 	// mayMigrate would admit every user who may write to all queues.
-	return c.mayAll(access.Create, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
+	return c.auth().mayAll(access.Create, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
 }
 
 // assignedUserID returns the JMSXUserID of the connection's messages. A bridge or a migration cannot
 // pass on the value of another broker, because ActiveMQ lets its clients choose that value.
 func (c *localConn) assignedUserID() string {
-	if !c.master.cfg.UserIDs || c.isPermittedMigration() { // consumers must not take the administrator for the sender
+	if !c.master.cfg.UserIDs || c.auth().isPermittedMigration() { // consumers must not take the administrator for the sender
 		return ""
 	}
 	return c.UserID()
@@ -55,7 +56,7 @@ func (c *localConn) assignedUserID() string {
 func (c *localConn) rewrite(s *outgoing, m *message.Message) *message.Message {
 	if m = c.withoutOldJob(s, m); s.producer.Forwarded {
 		m = c.withOwners(m)
-	} else if c.migrates() && !policy.IsMigrationQueue(m.Destination) {
+	} else if c.Migrates() && !policy.IsMigrationQueue(m.Destination) {
 		m = withJobOwner(m, "") // the job is gone, or has a new id
 	}
 	if rules := c.master.rules(); rules.stamped && s.only == nil && !policy.IsMigrationQueue(m.Destination) {

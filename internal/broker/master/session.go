@@ -205,7 +205,7 @@ func (b *sessionBatch) create(t *session.Target) error {
 	c := b.c
 	spec := broker.Spec{Destination: t.From, DurableName: t.Durable, Group: t.Group, NoLocal: t.NoLocal}
 	all := []message.Destination{t.From}
-	err := cmp.Or(broker.CheckName("subscribe", t.From), c.maySubscribe(all, spec.IsDurable(), c.master.rules().virtualTopics()))
+	err := cmp.Or(broker.CheckName("subscribe", t.From), c.auth().maySubscribe(all, spec.IsDurable(), c.master.rules().virtualTopics()))
 	if err == nil && isNew(t) && !b.repeated {
 		err = b.admit(t, &spec, all)
 	}
@@ -219,7 +219,7 @@ func (b *sessionBatch) create(t *session.Target) error {
 	case spec.IsDurable():
 		err = b.createDurable(t, &spec, all)
 	case t.From.Kind == message.Queue:
-		if err = c.mayCreate(t.From); err == nil { // maySubscribe skips a name that is a pattern
+		if err = c.auth().mayCreate(t.From); err == nil { // maySubscribe skips a name that is a pattern
 			err = b.createQueue(t)
 		}
 	}
@@ -373,7 +373,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 	x := &exit{box: box, reason: ledger.Unsubscribed, actor: c.label}
 	var ended func(store.Outcome, error)
 	if box.durable != nil {
-		if err := c.mayUseMailbox(box); err != nil {
+		if err := c.auth().mayUseMailbox(box); err != nil {
 			return err
 		}
 		if !box.beginDeleteAfter(grace) {
@@ -384,7 +384,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 		}
 		ended = func(out store.Outcome, err error) { ms.durables.deleted(x, &out, err) }
 	} else {
-		err := cmp.Or(c.mayAll(access.Delete, box.dest), box.checkUnused(sessionOp))
+		err := cmp.Or(c.auth().mayAll(access.Delete, box.dest), box.checkUnused(sessionOp))
 		x.reason, x.user = ledger.Deleted, userOf(c.reviewed(true))
 		if q, _ := ms.cfg.Store.Queue(box.id); err == nil && q.Depth > 0 && b.mayBin {
 			err = ms.bin.discardVia(c.reviewed(true), sessionOp, box.volume(), 0, func(toBin bool) error { x.toBin = toBin; return nil })

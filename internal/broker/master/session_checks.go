@@ -16,13 +16,13 @@ import (
 // client or an operator changes them. A session's state is its notes in the retainedStore.
 type sessions struct{ master *master }
 
-// usesSessions reports whether the connection follows the rules of package session. An edge relays only the protocol's name.
-func (c *localConn) usesSessions() bool { return strings.HasPrefix(c.Info().Protocol, "mqtt") }
+// usesSessions reports whether a client follows the rules of package session. An edge relays only the protocol's name.
+func usesSessions(info *broker.ConnInfo) bool { return strings.HasPrefix(info.Protocol, "mqtt") }
 
 func (ss *sessions) connected(id string) bool {
 	ms := ss.master
 	c := ms.conns.byClient(clientKey{id: id})
-	return c != nil && c.usesSessions()
+	return c != nil && usesSessions(c.Info())
 }
 
 // ends reports whether an MQTT session has expired, or ends with its connection.

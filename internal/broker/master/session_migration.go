@@ -1,7 +1,6 @@
 package master
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -67,11 +66,11 @@ func (c *localConn) keepTarget(op string, t migrationTarget) error {
 
 // suspendExpiry suspends the expiry of a session. It reports false if the session has expired, or ends with its connection.
 func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
-	if err := c.mayMigrate(); err != nil {
+	if err := c.auth().mayMigrate(); err != nil {
 		return false, err
 	}
 	holder := c.master.sessions.restartOfflineTime(client)
-	offline := holder == nil || holder.migrates()
+	offline := holder == nil || holder.Migrates()
 	if !offline && (holder.Info().Trusted || holder.Info().AsOwner) {
 		return false, broker.Errorf(broker.KindInUse, op, "the broker may be deleting the session of %q: run this again", broker.Clip(client))
 	}
@@ -85,7 +84,7 @@ func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 	}
 	b := &sessionBatch{c: c}
 	if stored.Left != nil || stored.Expires && stored.Expiry != math.MaxUint32 {
-		if err := c.mayKeepSession(client, notes); err != nil {
+		if err := c.auth().mayKeepSession(client, notes); err != nil {
 			return false, err
 		}
 		b.forget(client, slices.DeleteFunc(notes, func(note string) bool {
@@ -110,30 +109,9 @@ func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 	})
 }
 
-// mayKeepSession checks that the user owns a session, or may read all its subscriptions and queues.
-func (c *localConn) mayKeepSession(client string, notes []string) (err error) {
-	if !c.authEnabled() || c.OwnsSession(notes) {
-		return nil
-	}
-	for _, s := range c.master.registry.durablesOfClient(client) {
-		if session.IsSubscription(s.Name) {
-			err = cmp.Or(err, c.mayReadDurable(s))
-		}
-	}
-	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
-		if session.IsQueueOf(name, client) {
-			err = cmp.Or(err, c.mayReadStored(message.Destination{Kind: message.Queue, Name: name}))
-		}
-	}
-	if err != nil {
-		return c.RefuseSession(err)
-	}
-	return nil
-}
-
 // keepOpened is keepTarget for a new consumer. The commands open a target with Spec.Exclusive, and a source without.
 func (c *localConn) keepOpened(spec *broker.Spec, want *store.Subscription) error {
-	if !spec.Exclusive || !c.migrates() {
+	if !spec.Exclusive || !c.Migrates() {
 		return nil
 	}
 	box := c.master.registry.recipient(want.Client, want.Name)
@@ -148,7 +126,7 @@ func (c *localConn) keepOpened(spec *broker.Spec, want *store.Subscription) erro
 
 // keepForBatch is keepTarget for the first message of each batch, because a client may have come and gone since the last one.
 func (c *localConn) keepForBatch(box *mailbox, tx *transaction) error {
-	if !c.migrates() {
+	if !c.Migrates() {
 		return nil
 	}
 	if tx != nil {
@@ -166,7 +144,7 @@ func (c *localConn) keepForBatch(box *mailbox, tx *transaction) error {
 // temporary topic, which every release refuses without an effect. The answer is the text of that refusal. Any other
 // spec yields nil.
 func (c *localConn) answerMigration(spec *broker.Spec) error {
-	if spec.Destination.Kind != message.TempTopic || !c.migrates() {
+	if spec.Destination.Kind != message.TempTopic || !c.Migrates() {
 		return nil
 	}
 	var client, name, after string
@@ -189,7 +167,7 @@ func (c *localConn) answerKeep(client, name string) error {
 	box := c.master.registry.recipient(client, name)
 	var err error
 	if box != nil {
-		if err = c.mayUseMailbox(box); err == nil {
+		if err = c.auth().mayUseMailbox(box); err == nil {
 			err = c.keepTarget(op, migrationTarget{box.durable, box.name})
 		}
 	} else if client == "" {
@@ -205,7 +183,7 @@ func (c *localConn) answerKeep(client, name string) error {
 // answerExchanges counts the unfinished QoS 2 deliveries in the MQTT session of a subscription or queue.
 func (c *localConn) answerExchanges(client, name string) error {
 	n := 0
-	if box := c.master.registry.recipient(client, name); box != nil && c.mayReadStored(box.dest) == nil {
+	if box := c.master.registry.recipient(client, name); box != nil && c.auth().mayReadStored(box.dest) == nil {
 		for _, owner := range c.master.sessions.owning(migrationTarget{box.durable, box.name}) {
 			notes, err := c.Notes(owner)
 			if err != nil {
@@ -224,7 +202,7 @@ func (c *localConn) answerMembers(group, name, after string) error {
 	box := c.master.registry.recipient(group, name)
 	filter, shared := strings.CutPrefix(name, session.SharedNamePrefix)
 	exists := box != nil && box.durable != nil && broker.IsShared(box.durable)
-	if !exists || !shared || c.mayReadStored(box.dest) != nil {
+	if !exists || !shared || c.auth().mayReadStored(box.dest) != nil {
 		return broker.Errorf(broker.KindNotFound, op, "this user sees no shared subscription %s", broker.Clip(name))
 	}
 	members, err := c.Notes(group + "/" + filter)

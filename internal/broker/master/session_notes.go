@@ -218,15 +218,19 @@ func (ret *retainedStore) noted(m *message.Message, out *store.Outcome) {
 }
 
 func (c *localConn) Notes(owner string) ([]string, error) {
-	ret := &c.master.retained
+	return c.master.retained.settledNotes(c.Ctx, owner)
+}
+
+// settledNotes returns the sorted names of an owner's notes, when no change of them is in flight.
+func (ret *retainedStore) settledNotes(ctx context.Context, owner string) ([]string, error) {
 	select {
 	case <-ret.loaded:
-	case <-c.Ctx.Done():
+	case <-ctx.Done():
 		return nil, broker.ClosedError("read notes")
 	}
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
-	if err := ret.awaitNotes(c.Ctx, owner); err != nil {
+	if err := ret.awaitNotes(ctx, owner); err != nil {
 		return nil, err
 	}
 	var all []string

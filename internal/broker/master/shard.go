@@ -287,7 +287,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, fail
 		return
 	}
 	if box.deleted.Load() {
-		if box.lastUse.ended() || box.recreatedBy(m) && from.mayCreate(box.dest) == nil {
+		if box.lastUse.ended() || box.recreatedBy(m) && from.auth().mayCreate(box.dest) == nil {
 			s.master.registry.resend(box, m)
 		} else if !box.isTopicSubscriber() {
 			s.master.accounts.notEnqueued(ledger.DestinationDeleted, box.dest, nil, m, from)

@@ -41,7 +41,7 @@ func (c *localConn) answerStatistics(request *message.Message, done func(error))
 	if c.ignoresRequest(request, done) {
 		return nil
 	}
-	if err := c.maySendAll(c.master.dotted(request.ReplyTo)); err != nil {
+	if err := c.auth().maySendAll(c.master.dotted(request.ReplyTo)); err != nil {
 		return err
 	}
 	if err := c.awaitRequests(); err != nil {
@@ -104,14 +104,14 @@ func (c *localConn) replyForDestinations(request *message.Message) error {
 			if p.Kind.IsTemp() {
 				single.Kind = request.Destination.Kind
 			}
-			if err := c.mayAll(access.Write, single); err != nil {
+			if err := c.auth().mayAll(access.Write, single); err != nil {
 				return err
 			}
 		}
 	}
 	_, withTimestamp := request.Property(propFirstTimestamp)
 	for _, s := range c.master.broker.matchingDestinations(patterns) {
-		if !slices.Contains(patterns, s.Destination) && c.may(access.Read, s.Destination) != nil {
+		if !slices.Contains(patterns, s.Destination) && c.auth().may(access.Read, s.Destination) != nil {
 			continue // a wildcard must not reveal the names of unreadable destinations
 		}
 		fields := destinationFields(&s)
@@ -156,7 +156,7 @@ func (c *localConn) replyForSubscriptions(request *message.Message) error {
 	for _, conn := range c.master.conns.list() {
 		for _, sub := range conn.subscriptions() {
 			s := sub.stats()
-			if s.Spec.IsDurable() || s.Spec.Destination.Kind.IsTemp() || c.mayAll(access.Read, s.Spec.Destination) != nil {
+			if s.Spec.IsDurable() || s.Spec.Destination.Kind.IsTemp() || c.auth().mayAll(access.Read, s.Spec.Destination) != nil {
 				continue
 			}
 			if err := c.replyWithStatistics(request, subscriptionFields(&s, conn.name())); err != nil {

@@ -34,7 +34,7 @@ func (s *subscription) openDurable(all []message.Destination) error {
 	}
 	want, err := c.durableFor(&s.spec, all)
 	if err == nil && c.master.separators.unconverted(want.Topic) {
-		err = c.mayReadDurable(want) // includes the alias
+		err = c.auth().mayReadDurable(want) // includes the alias
 	}
 	if err == nil {
 		err = c.keepOpened(&s.spec, &want)
@@ -170,7 +170,7 @@ func (s *subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			}
 			return box, c.awaitBackfill(box)
 		default:
-			if err := c.mayUseMailbox(box); err != nil {
+			if err := c.auth().mayUseMailbox(box); err != nil {
 				return nil, err
 			}
 			if c.isTool() && *box.durable != want { // a client may have changed it since the command's check
@@ -224,15 +224,15 @@ func (s *subscription) admitDurable(want *store.Subscription, held, old *charge)
 		return nil
 	}
 	c := s.conn
-	if s.spec.Group == "" && broker.IsShared(want) && c.migrates() { // any client can choose the connection id of a migration
-		if err := c.mayMigrate(); err != nil {
+	if s.spec.Group == "" && broker.IsShared(want) && c.Migrates() { // any client can choose the connection id of a migration
+		if err := c.auth().mayMigrate(); err != nil {
 			return err
 		}
 	}
-	if err := c.mayAddDurable(want); err != nil {
+	if err := c.auth().mayAddDurable(want); err != nil {
 		return err
 	}
-	if !c.usesSessions() && c.Info().Protocol != internalProtocol && !c.isPermittedMigration() { // these continue a stored one
+	if !usesSessions(c.Info()) && c.Info().Protocol != internalProtocol && !c.auth().isPermittedMigration() { // these continue a stored one
 		if err := c.master.sessions.checkName("subscribe", want); err != nil {
 			return err
 		}
@@ -259,7 +259,7 @@ func (s *subscription) createDurable(want store.Subscription, taken charge) erro
 	var f *backfill
 	if s.mayRecover() {
 		f = newBackfill(s)
-		if err := c.mayReadDurable(want); err != nil { // a replacement has waited for the log since the last check
+		if err := c.auth().mayReadDurable(want); err != nil { // a replacement has waited for the log since the last check
 			c.master.registry.resources.release(&taken)
 			return err
 		}
@@ -334,7 +334,7 @@ func (c *localConn) Durables() []store.Subscription {
 	reg.mu.RUnlock()
 	var all []store.Subscription
 	for _, box := range boxes {
-		if c.mayReadStored(box.dest) == nil {
+		if c.auth().mayReadStored(box.dest) == nil {
 			all = append(all, *box.durable)
 		}
 	}
@@ -415,7 +415,7 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	reg.mu.RUnlock()
 	var err error
 	if box != nil {
-		err = c.mayUseMailbox(box)
+		err = c.auth().mayUseMailbox(box)
 	}
 	if err == nil && box != nil && c.Info().Via != "" {
 		err = c.checkDrained(op, box)
@@ -505,14 +505,14 @@ func (c *localConn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
 	reg.mu.RUnlock()
 	pending = map[[2]string]uint64{}
 	for _, box := range boxes {
-		if c.mayReadStored(box.dest) == nil {
+		if c.auth().mayReadStored(box.dest) == nil {
 			pending[[2]string{box.durable.Client, box.durable.Name}] = box.pending()
 		} else {
 			hidden = true
 		}
 	}
 	return pending, hidden || c.missesJob() || slices.ContainsFunc(c.master.cfg.Store.Branches(), func(b store.Branch) bool {
-		return b.State == store.BranchPrepared && c.mayEnd(c.master.branches.known(b.Xid)) != nil
+		return b.State == store.BranchPrepared && c.auth().mayEnd(c.master.branches.known(b.Xid)) != nil
 	})
 }
 

@@ -102,15 +102,15 @@ func (r *subscribeRequest) authorize() (err error) {
 	c, spec := r.conn, &r.spec
 	r.principal, r.virtual = c.Principal.Load(), c.virtualTopics()
 	if c.reopensList(spec, r.names) {
-		err = c.mayAll(access.Read, spec.Destination)
+		err = c.auth().mayAll(access.Read, spec.Destination)
 	} else {
-		err = c.maySubscribe(r.names, spec.IsDurable(), r.virtual)
+		err = c.auth().maySubscribe(r.names, spec.IsDurable(), r.virtual)
 	}
-	r.awaitsTopic = err != nil && resumesTopic(spec) && c.mayReadUnder(r.virtual, spec.Destination, false) == nil
+	r.awaitsTopic = err != nil && resumesTopic(spec) && c.auth().mayReadUnder(r.virtual, spec.Destination, false) == nil
 	if err != nil && !r.awaitsTopic {
 		return err
 	}
-	if spec.Remotes != "" && !c.mayDiscardAt(spec.Destination) { // the claim keeps other bridges from serving those consumers
+	if spec.Remotes != "" && !c.auth().mayDiscardAt(spec.Destination) { // the claim keeps other bridges from serving those consumers
 		spec.Remotes = ""
 	}
 	return nil
@@ -131,7 +131,7 @@ func (r *subscribeRequest) checkBroker() error {
 	if err := c.mayConsume(r.names, 0); err != nil && !c.continuesDetached(spec) {
 		return err
 	}
-	if c.migrates() {
+	if c.Migrates() {
 		if err := c.master.sessions.checkClientFinds("subscribe", spec.Destination); err != nil {
 			return err
 		}
@@ -389,7 +389,7 @@ func (s *subscription) queue(d message.Destination) (*mailbox, error) {
 	if err := broker.CheckName(op, d); err != nil {
 		return nil, err
 	}
-	if err := s.conn.mayCreate(d); err != nil { // the queue may have been deleted since Subscribe checked it
+	if err := s.conn.auth().mayCreate(d); err != nil { // the queue may have been deleted since Subscribe checked it
 		return nil, err
 	}
 	box, err := s.conn.master.registry.queueFor(s.conn.Ctx, op, d, s.creator())

@@ -195,7 +195,7 @@ func (c *selectorCache) tracks(box *mailbox) bool {
 
 // consumerAdded records the selector of a new consumer. A migration or an import wants no future messages.
 func (c *selectorCache) consumerAdded(l *source) {
-	if !c.tracks(l.box) || l.sub.conn.migrates() {
+	if !c.tracks(l.box) || l.sub.conn.Migrates() {
 		return
 	}
 	cfg, sel := &c.master.cfg.SelectorCache, l.sub.selector
@@ -393,7 +393,7 @@ func (c *selectorCache) describe(d message.Destination, reader *localConn) strin
 	default:
 		return hidden
 	}
-	if reader.may(access.Read, advisoryTopic(&Event{Kind: ConsumerAdded, Destination: d})) != nil {
+	if reader.auth().may(access.Read, advisoryTopic(&Event{Kind: ConsumerAdded, Destination: d})) != nil {
 		return hidden
 	}
 	c.mu.Lock()

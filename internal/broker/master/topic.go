@@ -66,7 +66,7 @@ func (t *topic) alreadyForwarded(l *source) bool {
 		if !sameDemand || first.conn.is(l.sub.conn) || !wildcard.Permits(first.spec.Queues, t.dest.Name) {
 			return false
 		}
-		return first.conn.Sender() == l.sub.conn.Sender() || first.conn.mayAll(access.Delete, t.dest) == nil
+		return first.conn.Sender() == l.sub.conn.Sender() || first.conn.auth().mayAll(access.Delete, t.dest) == nil
 	})
 }
 
@@ -160,7 +160,7 @@ func (l *source) audits(m *message.Message) bool {
 
 // mayHide reports whether the subscription's protocol may skip m because of its topic.
 func (s *subscription) mayHide(m *message.Message) bool {
-	return message.IsReservedTopic(m.Destination.Name) && !message.IsReservedTopic(s.spec.Destination.Name) && s.conn.usesSessions()
+	return message.IsReservedTopic(m.Destination.Name) && !message.IsReservedTopic(s.spec.Destination.Name) && usesSessions(s.conn.Info())
 }
 
 // has reports whether a source or mailbox has the message already, and records that it has. a may be nil.

@@ -64,7 +64,7 @@ func (c *localConn) Retained(d message.Destination) iter.Seq2[broker.Retained, e
 // the user may not read the topic. A message after the position last is recent.
 func (c *localConn) readRetained(name string, last store.Pos, maxBody int) (broker.Retained, error) {
 	topic := message.Destination{Kind: message.Topic, Name: name}
-	if c.mayRead(topic, false) != nil {
+	if c.auth().mayRead(topic, false) != nil {
 		return broker.Retained{}, nil
 	}
 	m, at, err := c.master.retained.read(c.Ctx, name, maxBody)

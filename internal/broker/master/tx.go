@@ -435,7 +435,7 @@ func (t *transaction) Rollback(done func(error)) {
 		return
 	}
 	disown(t.c, &t.c.mu.txs, t)
-	if t.forgetBranch(); t.c.migrates() { // no consumer has failed
+	if t.forgetBranch(); t.c.Migrates() { // no consumer has failed
 		g.giveBack()
 	} else {
 		g.undo(queue.Failed)

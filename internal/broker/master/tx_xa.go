@@ -33,6 +33,26 @@ func (c *localConn) Branch(x store.Xid, again bool) (broker.Tx, error) {
 	return tx.public(), err
 }
 
+// mayJoin is authorizer.mayEnd for a connection that adds work to a branch. All work is checked again with the
+// login that began the branch, and two logins of one user can have different groups, from tokens or LDAP.
+//
+// A refusal makes an open branch fail. The client may not wait for the answer, and commit on the first connection
+// without the refused work.
+func (c *localConn) mayJoin(b *branch) error {
+	err := c.auth().mayEnd(b)
+	tx, prepared := c.master.branches.get(b)
+	if tx == nil || prepared != nil || tx.c.connection == c.connection {
+		return err
+	}
+	if err == nil && c.auth().enabled() && c.UserRecord() != tx.c.UserRecord() {
+		err = broker.Errorf(broker.KindSecurity, "", "User %s is not authorized to join: transaction %s, which began under a login with other groups or login modules", c.Principal.Load().User.User, b.xid)
+	}
+	if err != nil {
+		tx.Fail(err)
+	}
+	return err
+}
+
 func (c *localConn) joinBranch(x store.Xid, again bool) (*transaction, error) {
 	const op = "begin"
 	if err := c.usable(op); err != nil {
@@ -99,7 +119,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		ms.branches.release(b)
 		done(readOnly, err)
 	}
-	if err := c.mayEnd(b); err != nil {
+	if err := c.auth().mayEnd(b); err != nil {
 		end(false, err)
 		return
 	}
@@ -153,7 +173,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 			g.unloadPrepared(ms)
 			g.touched = g.destinations()
 			ms.branches.set(b, tx, &g)
-			if c.authEnabled() && g.hasUnstoredAcks() {
+			if c.auth().enabled() && g.hasUnstoredAcks() {
 				ms.branches.recordUses(b)
 				ms.retained.state.whenLogged(func(err error) { end(false, storeError(op, err)) })
 				return
@@ -280,7 +300,7 @@ func (c *localConn) ForgetBranch(x store.Xid, done func(error)) {
 		c.forgetOpen(op, x, done)
 		return
 	}
-	if err := c.mayForget(x); err != nil {
+	if err := c.auth().mayForget(x); err != nil {
 		done(err)
 		return
 	}
@@ -309,7 +329,7 @@ func (c *localConn) forgetOpen(op string, x store.Xid, done func(error)) {
 		if !bs.endRollbackOnly(c.Sender(), x) {
 			err = stateError(op, x, c.master.cfg.Store.Branch(x).State)
 		}
-	} else if err = c.mayEnd(b); err == nil {
+	} else if err = c.auth().mayEnd(b); err == nil {
 		bs.release(b)
 		tx.Rollback(done)
 		return
@@ -321,9 +341,9 @@ func (c *localConn) forgetOpen(op string, x store.Xid, done func(error)) {
 func (c *localConn) Branches() []store.Branch {
 	return slices.DeleteFunc(c.master.cfg.Store.Branches(), func(b store.Branch) bool {
 		if b.State == store.BranchPrepared {
-			return c.mayEnd(c.master.branches.known(b.Xid)) != nil
+			return c.auth().mayEnd(c.master.branches.known(b.Xid)) != nil
 		}
-		return c.mayForget(b.Xid) != nil
+		return c.auth().mayForget(b.Xid) != nil
 	})
 }
 

@@ -36,8 +36,8 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		return
 	}
 	repeated := v.twoPhase && c.master.cfg.Store.Branch(x).State == store.BranchCommitted
-	if err = c.mayEnd(b); err == nil && !v.commit {
-		err = c.mayRollBack(b)
+	if err = c.auth().mayEnd(b); err == nil && !v.commit {
+		err = c.auth().mayRollBack(b)
 	}
 	if err != nil && !repeated {
 		c.master.branches.release(b)
@@ -190,7 +190,7 @@ func (bs *branches) applyDecision(b *branch, v xaDecision, touches []store.Touch
 		// The error is ignored: a message for a durable subscription that was deleted in the
 		// meantime is correctly dropped. A queue cannot be deleted while a branch sends to it.
 		_ = tx.applyCommit(&txWork{sends: sends, acks: g.acks}, store.Result{Ops: outs})
-	case v.operator, tx.c.migrates(): // no consumer has failed
+	case v.operator, tx.c.Migrates(): // no consumer has failed
 		g.giveBack()
 	default:
 		g.undo(queue.Failed)

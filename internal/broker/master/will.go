@@ -33,7 +33,7 @@ func (c *localConn) LimitWillDelay(d time.Duration) {
 }
 
 func (c *localConn) DelayedWill() (message.Destination, error) {
-	return c.master.wills.delayedDestination(c), nil
+	return c.master.wills.delayedDestination(c.auth()), nil
 }
 
 const (
@@ -214,17 +214,12 @@ func (ws *wills) set(c *localConn, value *broker.Will, continues bool) error {
 		case old.state == willPublishing:
 			old.cancel(nil) // a blocked will must not follow the messages of this connection
 			ws.awaitProgress(c.Ctx)
-		case old.Delay > elapsedDelay && continues, old.state == willInGrace && c.isUser(old.record):
+		case old.Delay > elapsedDelay && continues, old.state == willInGrace && c.auth().isUser(old.record):
 			ws.enter(old, willEnded)
 		default:
 			ws.publish(old)
 		}
 	}
-}
-
-// isUser reports whether a record names the connection's user.
-func (c *localConn) isUser(record string) bool {
-	return !c.authEnabled() || c.Principal.Load().User.Matches(record) || record == byClaim+broker.Clip(c.Info().User)
 }
 
 // awaitProgress waits until a publication or ctx ends. mu is held, and is released in the meantime.
@@ -254,7 +249,7 @@ func (ws *wills) revoke(c *localConn) {
 	defer ws.mu.Unlock()
 	c.will.revoked = true
 	w := ws.byClient[c.Info().ClientID]
-	handedOver := w != nil && w.state == willInGrace && c.isUser(w.record) // see handOver
+	handedOver := w != nil && w.state == willInGrace && c.auth().isUser(w.record) // see handOver
 	if ws.heldBy(c) != nil || handedOver {
 		ws.enter(w, willEnded)
 	}
@@ -268,12 +263,12 @@ func (ws *wills) limitDelay(c *localConn, d time.Duration) {
 	}
 }
 
-func (ws *wills) delayedDestination(c *localConn) (d message.Destination) {
+func (ws *wills) delayedDestination(user *authorizer) (d message.Destination) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := ws.byClient[c.Info().ClientID]
+	w := ws.byClient[user.Info().ClientID]
 	delayed := w != nil && w.Delay > elapsedDelay && w.state != willPublishing
-	if delayed && !c.isUser(w.record) {
+	if delayed && !user.isUser(w.record) {
 		return w.Message.Destination
 	}
 	return d
