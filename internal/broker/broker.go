@@ -11,7 +11,7 @@ type Broker interface {
 	// Connect opens a connection. A client may reconnect before the loss of its old connection is
 	// detected. If ID, client id and user are the same, Connect first closes the old connection and its
 	// Outlet, and releases all its resources.
-	Connect(ConnInfo, Outlet) (Conn, error)
+	Connect(ConnInfo, Outlet) (FullConn, error)
 
 	// Leased reports whether this node may deliver and confirm at this moment. An Outlet checks it
 	// again just before it writes to the socket [M8].
@@ -52,7 +52,7 @@ type ConnInfo struct {
 	StopsAtLimit bool
 
 	// Resumes means that the client reconnects with the same ID, and then creates its temporary
-	// destinations and subscriptions again with the same names and Spec.ID. See Conn.ExpectReconnect.
+	// destinations and subscriptions again with the same names and Spec.ID. See Conn.PrepareDisconnect.
 	Resumes bool
 
 	// MaxConsumers and MaxProducers limit the connection's concurrent consumers and producers; 0 is

@@ -12,7 +12,7 @@ import (
 )
 
 // A Caller is the client and the user that a request comes from. It is enough to check a permission, and cannot act
-// on a connection. Conn documents the methods that it provides.
+// on a connection. FullConn documents the methods that it provides.
 type Caller struct {
 	Principal atomic.Pointer[Principal] // nil for an internal connection, or if access control is off
 	Ctx       context.Context           // done when the caller has gone
@@ -27,7 +27,9 @@ func NewCaller(ctx context.Context, info ConnInfo, p *Principal) *Caller {
 	return c
 }
 
-func (c *Caller) ID() string      { return c.info.ID }
+// ID returns ConnInfo.ID.
+func (c *Caller) ID() string { return c.info.ID }
+
 func (c *Caller) Info() *ConnInfo { return &c.info }
 
 func (c *Caller) UserID() string {

@@ -11,7 +11,7 @@ import (
 )
 
 // A Client is the part of a connection that needs no request to the master. The connections of a
-// master and of an edge embed it. Conn documents the methods that it provides.
+// master and of an edge embed it. FullConn documents the methods that it provides.
 type Client struct {
 	Caller
 	Outlet    Outlet

@@ -7,7 +7,8 @@
 //
 // # Implementing a protocol
 //
-// A protocol connection implements [Outlet]. [Broker.Connect] authenticates it and returns a [Conn].
+// A protocol connection implements [Outlet]. [Broker.Connect] authenticates it and returns a [FullConn].
+// Start with [Conn], and add the groups of FullConn that the protocol needs.
 //
 //   - If a request returns no error, it is accepted. done is called exactly once, in the order of
 //     the request queue. Respond to the client in done.

@@ -44,7 +44,7 @@ func (h *Host) LogIn(ctx context.Context, info ConnInfo) (*Login, error) {
 
 // Connect authenticates a client, calls open, and reports the outcome of the login. The Principal is nil if
 // access control is off, or if info is Trusted or AsOwner. open must handle or refuse those two.
-func (h *Host) Connect(ctx context.Context, info ConnInfo, out Outlet, open func(ConnInfo, *Principal, Outlet) (Conn, error)) (Conn, error) {
+func (h *Host) Connect(ctx context.Context, info ConnInfo, out Outlet, open func(ConnInfo, *Principal, Outlet) (FullConn, error)) (FullConn, error) {
 	l, err := h.authenticate(ctx, &info)
 	if err != nil {
 		return nil, err

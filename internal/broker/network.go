@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A broker path names each broker by an ID. ActiveMQ and earlier releases know a cluster only by its brokerName. Two
@@ -13,6 +14,23 @@ import (
 //
 //	name "@" mark             mark is the message.BrokerMark of the lineage, which survives a restore or a recovery
 //	name "@" mark "." digest  between a cluster and its own copy; digest stands for the recovery
+
+// ConnBridge tells the bridge of another broker which topics to forward.
+type ConnBridge interface {
+	// TopicDemand returns the subscriptions from which another broker decides which topics it forwards
+	// over this connection. durables are the durable subscriptions, and consumers are the connected
+	// non-durable consumers of topics, with Spec.ID filled in. A subscription is included if the user may
+	// read the consumer advisories of its topic. A durable subscription is also included if the connection
+	// may read its topic.
+	TopicDemand() (durables []store.Subscription, consumers []Spec)
+
+	// VirtualTopicDemand returns the consumers that TopicDemand omits: those that advisories announce
+	// for virtual topics and composite topics. Each Spec has only an ID, a Destination and a Via.
+	VirtualTopicDemand() (consumers []Spec)
+
+	// ReadableTopics returns the parts of a topic pattern that the user may read, or nil if the user may read all of it.
+	ReadableTopics(pattern string) (parts []string)
+}
 
 // A Neighbour is a broker at one end of a bridge.
 type Neighbour struct {

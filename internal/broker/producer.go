@@ -71,7 +71,7 @@ func (p *Producer) CutFirstDestination(to message.Destination) message.Destinati
 	return to
 }
 
-// SenderLength is the length of the result of Conn.Sender.
+// SenderLength is the length of the result of ConnJMS.Sender.
 const SenderLength = 16
 
 // KeyOfUser returns a digest of a user and a key. All guests count as one user, because they choose their names.
@@ -90,50 +90,4 @@ func KeyIn(space, key string) string {
 	var encoded [24]byte
 	base64.RawURLEncoding.Encode(encoded[:], sum[:18])
 	return string(encoded[:])
-}
-
-// Producing is the part of a Conn that sends messages.
-type Producing interface {
-	// MaySend returns the permission error that a send to d would get. It is for protocols whose
-	// clients announce their producers. The zero destination is always allowed.
-	MaySend(d message.Destination) error
-
-	// MayProduce returns an error if a new producer lacks a permission or exceeds a limit. to may be
-	// zero.
-	MayProduce(to message.Destination) error
-
-	// AddProducer registers a producer, for protocols that announce producers. id must be unique in the
-	// cluster. to is zero for an anonymous producer. The producer ends with RemoveProducer or with the
-	// connection.
-	AddProducer(id string, to message.Destination)
-
-	// RemoveProducer unregisters a producer.
-	RemoveProducer(id string)
-
-	// Send sends a message, which must not be modified afterwards. Send blocks while too many bytes are
-	// in flight, and while the disk or a queue is full; see Limits.SendTimeout.
-	//
-	// If Send returns an error, the message was refused and done is not called. Otherwise done, which
-	// may be nil, is called in request order. A nil error in done means that a majority has stored the
-	// message, if it is persistent and has a durable target. With tx, done reports only that the
-	// message has joined the transaction.
-	Send(m *message.Message, tx Tx, done func(error)) error
-
-	// SendFrom is Send with duplicate detection. A duplicate is confirmed and otherwise ignored.
-	SendFrom(p Producer, m *message.Message, tx Tx, done func(error)) error
-
-	// SendTo is like Send, but delivers only to the queue or durable subscription of the given
-	// consumer, which must belong to this connection. SendTo is for importing a message that another
-	// broker has already routed, so composite destinations, mirrors, other subscriptions, scheduling
-	// and timestamp correction do not apply. failed is the number of failed deliveries at that broker.
-	SendTo(to Subscription, m *message.Message, failed uint32, tx Tx, done func(error)) error
-
-	// Stalled reports that the protocol has read nothing for several seconds, because the given number of
-	// requests wait for blocked sends. If the client's own unread acknowledgements keep a queue full, that
-	// many sends with Producer.NoReply may exceed the queue's limit. Any goroutine may call Stalled.
-	Stalled(requests int)
-
-	// CountRefused records a message that the protocol confirms although the broker has not accepted
-	// it, because the protocol cannot report the refusal.
-	CountRefused(m *message.Message)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// Sessions is the part of a Conn that MQTT needs: stored sessions, retained messages and wills.
-type Sessions interface {
+// ConnStoredSession admits a client to the persistent session of its client id, and changes that session.
+type ConnStoredSession interface {
 	// OwnerNote returns the note that makes the connection's user the owner of a session.
 	// It returns "" if the broker has no logins.
 	OwnerNote() string
@@ -17,6 +17,13 @@ type Sessions interface {
 	// OwnsSession reports whether the notes of a session name the connection's user as its owner.
 	// It reports true if the broker has no logins.
 	OwnsSession(notes []string) bool
+
+	// RefuseSession logs why the user may not use the stored session of the connection's client id,
+	// and returns the error for the client.
+	RefuseSession(cause error) error
+
+	// TakenOver reports whether another connection has taken over the client id.
+	TakenOver() bool
 
 	// MayStoreSession returns an error if there is no memory for another stored session, or for another
 	// subscription of one.
@@ -35,27 +42,26 @@ type Sessions interface {
 	// refused. Otherwise, lowering the limit could make the session's messages unreachable forever.
 	ReserveSubscriptions(count func() int) (release func(), err error)
 
-	// RefuseSession logs why the user may not use the stored session of the connection's client id,
-	// and returns the error for the client.
-	RefuseSession(cause error) error
-
 	// ChangeSession changes the stored session of the connection's client id in one log entry. It fails if the
 	// connection has lost the client id. If refused is not nil, it has an error or nil for each target, and
 	// nothing has changed.
 	ChangeSession(change session.Change, done func(refused []error, err error))
+}
 
-	// SendOnce is like Send, but uses the note identified by owner and name to detect duplicates. It
-	// stores the note and the message in one log entry. While the note exists, a repeated message is
-	// confirmed and otherwise ignored. If the message has no stored target, the note is kept only in
-	// memory until a planned transfer.
-	SendOnce(owner, name string, m *message.Message, done func(error)) error
-
+// ConnNotes stores the state of a session as notes, which survive a failover.
+type ConnNotes interface {
 	// Note stores a note, which is a named record of session state, for an owner.
 	Note(owner, name string, done func(error)) error
 
 	// NoteUnlessTakenOver is like Note for the connection's client id, but leaves no note if another
 	// connection has taken over the client id. That connection may have missed the note.
 	NoteUnlessTakenOver(name string, done func(error)) error
+
+	// SendOnce is like Send, but uses the note identified by owner and name to detect duplicates. It
+	// stores the note and the message in one log entry. While the note exists, a repeated message is
+	// confirmed and otherwise ignored. If the message has no stored target, the note is kept only in
+	// memory until a planned transfer.
+	SendOnce(owner, name string, m *message.Message, done func(error)) error
 
 	// Notes returns the sorted names of an owner's notes. It first waits for the changes that an
 	// earlier connection has proposed.
@@ -66,12 +72,10 @@ type Sessions interface {
 
 	// Forget deletes notes of an owner. Names without a note are ignored.
 	Forget(owner string, names []string, done func(error))
+}
 
-	// Retained returns the retained messages of the topics that match d and that the user may read,
-	// sorted by topic. d may have wildcards. The result is nil if no topic matches. The iterator reads
-	// each message from the store on demand.
-	Retained(d message.Destination) iter.Seq2[Retained, error]
-
+// ConnWill manages the Will of a connection.
+type ConnWill interface {
 	// SetWill sets the will of a connection that has a client id. w is nil if the client has no will. A
 	// protocol with wills calls SetWill once for each connection, before it accepts the client.
 	//
@@ -104,10 +108,18 @@ type Will struct {
 	Delay time.Duration
 }
 
+// ConnRetained reads retained messages.
+type ConnRetained interface {
+	// Retained returns the retained messages of the topics that match d and that the user may read,
+	// sorted by topic. d may have wildcards. The result is nil if no topic matches. The iterator reads
+	// each message from the store on demand.
+	Retained(d message.Destination) iter.Seq2[Retained, error]
+}
+
 // A Retained is the retained message of a topic. It is read-only.
 type Retained struct {
 	*message.Message
-	// Recent means that the message arrived after Conn.Retained was called. Every non-durable
+	// Recent means that the message arrived after ConnRetained.Retained was called. Every non-durable
 	// subscription that existed at the time of that call also receives it as a normal message.
 	Recent bool
 }

@@ -1,11 +1,6 @@
 package broker
 
-import (
-	"time"
-
-	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/store"
-)
+import "time"
 
 // A Subscription is one consumer. Only one goroutine at a time may settle its deliveries or close it.
 type Subscription interface {
@@ -127,52 +122,4 @@ type Unacked struct {
 	Priority uint8  // the message's priority
 	Retrying bool   // the client has reported a failure, and redelivers the message by itself
 	At       int64  // time of the delivery, in milliseconds since 1970
-}
-
-// Consuming is the part of a Conn that opens and lists subscriptions.
-type Consuming interface {
-	// Subscribe opens a subscription. Deliveries may arrive before it returns. It blocks while a new
-	// destination is created in the log.
-	Subscribe(spec Spec) (Subscription, error)
-
-	// MayRead returns the error that a subscription to d would get because the user may not read d.
-	MayRead(d message.Destination, durable bool) error
-
-	// ReadableTopics returns the parts of a topic pattern that the user may read, or nil if the user may read all of it.
-	ReadableTopics(pattern string) (parts []string)
-
-	// PolicyPrefetch returns the prefetch limit that the destination policy sets for a subscription. It
-	// is for protocols whose clients always send a prefetch, and so cannot ask for the default. A
-	// result of 0 means that the consumer pulls each message. For a list of destinations, the policy of
-	// the first one applies.
-	PolicyPrefetch(spec *Spec) int
-
-	// Durables returns the durable subscriptions that the connection may read from.
-	Durables() []store.Subscription
-
-	// OwnDurables returns the durable subscriptions of the connection's client id, in order of
-	// creation.
-	OwnDurables() []store.Subscription
-
-	// RemoveDurable deletes a durable subscription with its pending messages. An active subscription is
-	// refused. RemoveDurable blocks until the deletion is logged. done may be nil, and is called in
-	// request order.
-	RemoveDurable(client, name string, done func(error))
-
-	// Backlogs returns the number of pending messages of each durable subscription that the connection
-	// may read, by client id and name. hidden reports whether a durable subscription or a prepared
-	// transaction exists that the connection's user is not permitted to see, or whether a BROWSE
-	// request would omit one of the scheduled messages that are due first.
-	Backlogs() (pending map[[2]string]uint64, hidden bool)
-
-	// TopicDemand returns the subscriptions from which another broker decides which topics it forwards
-	// over this connection. durables are the durable subscriptions, and consumers are the connected
-	// non-durable consumers of topics, with Spec.ID filled in. A subscription is included if the user may
-	// read the consumer advisories of its topic. A durable subscription is also included if the connection
-	// may read its topic.
-	TopicDemand() (durables []store.Subscription, consumers []Spec)
-
-	// VirtualTopicDemand returns the consumers that TopicDemand omits: those that advisories announce
-	// for virtual topics and composite topics. Each Spec has only an ID, a Destination and a Via.
-	VirtualTopicDemand() (consumers []Spec)
 }

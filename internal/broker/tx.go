@@ -29,11 +29,14 @@ type Tx interface {
 	Rollback(done func(error))
 }
 
-// Transactions is the part of a Conn that begins transactions and ends XA branches.
-type Transactions interface {
+// ConnTx begins local transactions.
+type ConnTx interface {
 	// Begin begins a transaction.
 	Begin() (Tx, error)
+}
 
+// ConnXA begins, ends and recovers the branches of XA transactions.
+type ConnXA interface {
 	// Branch returns the transaction of an unprepared XA branch, and begins the branch if necessary.
 	// Any connection can send and settle in the transaction. If the connection that began the branch
 	// closes before the prepare, the branch becomes rollback-only; see ErrTorn.

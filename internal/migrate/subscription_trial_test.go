@@ -27,7 +27,7 @@ func startWithUser(t *testing.T, name, user string) *testBroker {
 // message's sender only on its own connections.
 type keepsSenders struct{ broker.Broker }
 
-func (b keepsSenders) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, error) {
+func (b keepsSenders) Connect(info broker.ConnInfo, out broker.Outlet) (broker.FullConn, error) {
 	info.Protocol = "broker"
 	return b.Broker.Connect(info, out)
 }

@@ -61,7 +61,7 @@ func TestDropsCountPreparedSends(t *testing.T) {
 	must(err)
 	for _, in := range []broker.Tx{nil, tx, tx} {
 		m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Body: make([]byte, 1000)}
-		must(c.Send(m, in, func(err error) { done <- err }))
+		must(c.Send(broker.Producer{}, m, in, func(err error) { done <- err }))
 		must(<-done)
 	}
 	c.Prepare(xid, func(_ bool, err error) { done <- err })

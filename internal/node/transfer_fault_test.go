@@ -122,7 +122,7 @@ func (unreadableStore) Load(store.QueueID, store.Pos, int, int) ([]store.Stored,
 
 func TestUnreadableNotesDoNotHoldUpATransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		connect := func(b *master.Broker) broker.Conn {
+		connect := func(b *master.Broker) broker.FullConn {
 			c, err := b.Connect(broker.ConnInfo{ClientID: "c"}, solo.Idle{})
 			if err != nil {
 				t.Fatal(err)

@@ -24,7 +24,7 @@ func withReaders(t *testing.T) *fixture {
 }
 
 // login connects a user. The empty name is anonymous.
-func (f *fixture) login(user string, info broker.ConnInfo) (broker.Conn, error) {
+func (f *fixture) login(user string, info broker.ConnInfo) (broker.FullConn, error) {
 	if user != "" {
 		info.User, info.Password = user, password
 	}
@@ -35,7 +35,7 @@ func (f *fixture) login(user string, info broker.ConnInfo) (broker.Conn, error) 
 	return c, err
 }
 
-func (f *fixture) connect(user string, info broker.ConnInfo) broker.Conn {
+func (f *fixture) connect(user string, info broker.ConnInfo) broker.FullConn {
 	f.t.Helper()
 	c, err := f.login(user, info)
 	f.must(err)

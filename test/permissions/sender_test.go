@@ -152,7 +152,7 @@ func TestMigrationKeepsTheUserProperty(t *testing.T) {
 			f.must(err)
 			defer conn.Close()
 			m, stored := &message.Message{ID: "1", Destination: queue("moved"), Persistent: true}, make(chan error, 1)
-			f.must(conn.Send(m.With("JMSXUserID", "bob"), nil, func(err error) { stored <- err }))
+			f.must(conn.Send(broker.Producer{}, m.With("JMSXUserID", "bob"), nil, func(err error) { stored <- err }))
 			f.must(<-stored)
 			if claim, isKept := f.messages("moved")[0].Property("JMSXUserID"); isKept != c.isKept {
 				t.Errorf("the stored message has JMSXUserID=%v", claim)

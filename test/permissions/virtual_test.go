@@ -31,14 +31,14 @@ func (f *fixture) exists(name string) bool {
 }
 
 func TestConsumerQueueNeedsItsTopic(t *testing.T) {
-	for way, create := range map[string]func(broker.Conn, message.Destination) error{
-		"create": broker.Conn.Create,
-		"subscribe": func(c broker.Conn, d message.Destination) error {
+	for way, create := range map[string]func(broker.FullConn, message.Destination) error{
+		"create": broker.FullConn.Create,
+		"subscribe": func(c broker.FullConn, d message.Destination) error {
 			_, err := c.Subscribe(broker.Spec{Destination: d})
 			return err
 		},
-		"send": func(c broker.Conn, d message.Destination) error {
-			return c.Send(&message.Message{ID: "1", Destination: d}, nil, func(error) {})
+		"send": func(c broker.FullConn, d message.Destination) error {
+			return c.Send(broker.Producer{}, &message.Message{ID: "1", Destination: d}, nil, func(error) {})
 		},
 	} {
 		t.Run(way, func(t *testing.T) {

@@ -78,7 +78,7 @@ func (s *subject) call(receiver int, name string) (results []any) {
 // TestEveryMethodWorksOnAnEdge calls each exported method on the master and on an edge, and compares
 // the results.
 func TestEveryMethodWorksOnAnEdge(t *testing.T) {
-	for i, typ := range []reflect.Type{reflect.TypeFor[broker.Conn](), reflect.TypeFor[broker.Subscription](), reflect.TypeFor[broker.Tx](), reflect.TypeFor[broker.Dispatch]()} {
+	for i, typ := range []reflect.Type{reflect.TypeFor[broker.FullConn](), reflect.TypeFor[broker.Subscription](), reflect.TypeFor[broker.Tx](), reflect.TypeFor[broker.Dispatch]()} {
 		for m := range typ.NumMethod() {
 			name := typ.Method(m).Name
 			simulate(t, typ.Name()+"."+name, func(t *testing.T) {

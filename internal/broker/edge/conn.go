@@ -23,7 +23,7 @@ type connection struct {
 	gone        bool // the master no longer knows the connection
 	closing     bool // Close was called
 	released    bool // the master has released the client id
-	expected    bool // ExpectReconnect was called
+	expected    bool // expectReconnect was called
 	departing   bool // the client is being disconnected; see PrepareDisconnect
 	dismissed   bool // see dismiss
 	replaced    bool // see relaywire.ReplacedConn
@@ -50,7 +50,7 @@ type connection struct {
 	accepting map[uint64]struct{} // hashes of the destinations to which the last send was accepted
 }
 
-// A line is a request queue of a connection on an edge. broker.Conn documents its exported methods.
+// A line is a request queue of a connection on an edge. broker.FullConn documents its exported methods.
 type line struct {
 	*broker.Client
 	ec     *connection
@@ -90,7 +90,7 @@ func (e *Edge) LogIn(info broker.ConnInfo) (*broker.Login, error) {
 }
 
 // Connect implements broker.Broker. Only the master accepts a connection without a login.
-func (e *Edge) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, error) {
+func (e *Edge) Connect(info broker.ConnInfo, out broker.Outlet) (broker.FullConn, error) {
 	if info.Trusted || info.AsOwner {
 		return nil, broker.NotServing()
 	}
@@ -105,7 +105,7 @@ func (e *Edge) AccessChanged() {
 }
 
 // connect opens the connection of an authenticated client at the master.
-func (e *Edge) connect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.Conn, err error) {
+func (e *Edge) connect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.FullConn, err error) {
 	info.Node = e.node
 	e.mu.Lock()
 	c := e.newConn(info, p, out)
@@ -182,7 +182,7 @@ func (ec *connection) cancelLogin(q *request) {
 	ec.main.Close()
 }
 
-func (c *line) Session() broker.Conn {
+func (c *line) Session() broker.FullConn {
 	c.ec.e.mu.Lock()
 	defer c.ec.e.mu.Unlock()
 	c.ec.lastLine++
@@ -305,7 +305,8 @@ func (c *line) RemoveProducer(id string) {
 	c.ec.report(relaywire.CallRemoveProducer, 0, id)
 }
 
-func (c *line) ExpectReconnect() {
+// expectReconnect is the part of PrepareDisconnect that does not wait.
+func (c *line) expectReconnect() {
 	c.ec.e.mu.Lock()
 	defer c.ec.e.mu.Unlock()
 	c.ec.expected = true

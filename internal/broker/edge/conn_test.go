@@ -86,7 +86,7 @@ func TestCallbackMayWaitForTheMaster(t *testing.T) {
 		k := newCluster(t, master.Config{})
 		c, returned, began := k.connect(k.a, ""), newOutcome(), time.Now()
 		c.After(func(error) {
-			returned <- c.Send(volatile(topic("t"), "the first send waits"), nil, nil)
+			returned <- c.Send(broker.Producer{}, volatile(topic("t"), "the first send waits"), nil, nil)
 			c.Delete(q, nil)
 			c.Conn.Close()
 			returned <- nil

@@ -11,7 +11,7 @@ import (
 // that the client's next connection receives no duplicates.
 
 func (c *line) PrepareDisconnect(ctx context.Context) {
-	c.ExpectReconnect()
+	c.expectReconnect()
 	limit := departingTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)

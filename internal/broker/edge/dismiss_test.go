@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/edge"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
@@ -315,7 +316,7 @@ func TestTransferReportsWhatItCannotPassOn(t *testing.T) {
 		slow.consume("in")
 		slow.expect("held")
 		k.Broker.BeginHandover(t.Context(), master.HandoverOptions{})
-		slow.ExpectReconnect()
+		slow.PrepareDisconnect(t.Context())
 		slow.Conn.Close()
 		report, err := k.Broker.HandOver(t.Context())
 		check(t, err)
@@ -329,7 +330,7 @@ var departingQueue = message.Destination{Kind: message.Queue, Name: "orders"}
 
 // A departingClient is a client of an edge.
 type departingClient struct {
-	broker.Conn
+	Conn
 	t          *testing.T
 	deliveries chan *broker.Delivery
 }
@@ -366,7 +367,7 @@ func (c *departingClient) do(request func(done func(error))) {
 func (c *departingClient) send(to message.Destination, id string) {
 	c.t.Helper()
 	c.do(func(done func(error)) {
-		if err := c.Send(&message.Message{ID: id, Destination: to, Persistent: true}, nil, done); err != nil {
+		if err := c.Send(broker.Producer{}, &message.Message{ID: id, Destination: to, Persistent: true}, nil, done); err != nil {
 			done(err)
 		}
 	})
@@ -451,10 +452,10 @@ func TestLoginWaitsForLastSends(t *testing.T) {
 		consumer.subscribe(departingQueue, 0)
 		old.PrepareDisconnect(t.Context())
 		n.Hold(true, false)
-		check(t, old.Send(&message.Message{ID: "last", Destination: departingQueue, Persistent: true}, nil, nil))
+		check(t, old.Send(broker.Producer{}, &message.Message{ID: "last", Destination: departingQueue, Persistent: true}, nil, nil))
 		go old.Conn.Close()
 		go func() {
-			if err := connectDeparting(t, b, info).Send(&message.Message{ID: "first", Destination: departingQueue}, nil, nil); err != nil {
+			if err := connectDeparting(t, b, info).Send(broker.Producer{}, &message.Message{ID: "first", Destination: departingQueue}, nil, nil); err != nil {
 				t.Error(err)
 			}
 		}()
@@ -516,7 +517,7 @@ func TestCrashReportsTheLossOfAPartialBacklog(t *testing.T) {
 		tooLarge := volatile(topic("t"), "too large")
 		tooLarge.Body = make([]byte, 8192)
 		c.send(nil, stored(topic("t"), "confirmed"), tooLarge)
-		c.ExpectReconnect()
+		edge.ExpectReconnect(c.Conn)
 		c.Conn.Close()
 		synctest.Wait() // a message that the shard counts later is passed on as growth
 		k.Transfer()

@@ -42,7 +42,7 @@ func (e *Edge) CheckIdle(b *master.Broker) error {
 }
 
 // CheckIdle returns an error unless both ends agree that the edge's connection c is idle.
-func CheckIdle(b *master.Broker, c broker.Conn) error {
+func CheckIdle(b *master.Broker, c broker.FullConn) error {
 	ec := c.(*line).ec
 	ec.e.mu.Lock()
 	idle := master.IdleConn{Session: ec.e.session, Number: ec.number, Subscriptions: len(ec.subs), Unreported: ec.unreported}
@@ -55,13 +55,13 @@ func CheckIdle(b *master.Broker, c broker.Conn) error {
 }
 
 // DeliverEarly simulates a delivery that arrives before the answer to Subscribe.
-func DeliverEarly(c broker.Conn, sub uint64, size int64) {
+func DeliverEarly(c broker.FullConn, sub uint64, size int64) {
 	ec := c.(*line).ec
 	ec.e.deliver(ec.number, sub, &delivery{ID: 1, size: size})
 }
 
 // FailOnEdge ends a connection without the master's knowledge, as the expiry of a token does.
-func FailOnEdge(c broker.Conn) { c.(*line).Fail(broker.ErrTokenExpired) }
+func FailOnEdge(c broker.FullConn) { c.(*line).Fail(broker.ErrTokenExpired) }
 
 // KnownGroups returns the number of message groups in the assignments of the edge.
 func (e *Edge) KnownGroups() (n int) {
@@ -78,7 +78,7 @@ func (e *Edge) KnownGroups() (n int) {
 }
 
 // FitsWindow reports whether an edge would pass on a send of n bytes at once.
-func FitsWindow(c broker.Conn, n int) bool {
+func FitsWindow(c broker.FullConn, n int) bool {
 	line := c.(*line)
 	line.ec.e.mu.Lock()
 	defer line.ec.e.mu.Unlock()
@@ -87,3 +87,6 @@ func FitsWindow(c broker.Conn, n int) bool {
 
 // LineWindow is for the tests of flow control.
 const LineWindow = lineWindow
+
+// ExpectReconnect is Conn.PrepareDisconnect without its wait for the client's acknowledgements.
+func ExpectReconnect(c broker.FullConn) { c.(*line).expectReconnect() }

@@ -41,9 +41,12 @@ func withPolicy(change func(*policy.Policy)) master.Config {
 	return master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}}
 }
 
+// Conn gives the field that a client embeds its name.
+type Conn = broker.FullConn
+
 // A client is a connection with its Outlet.
 type client struct {
-	broker.Conn
+	Conn
 	t      *testing.T
 	got    chan *broker.Delivery
 	closed chan error
@@ -171,7 +174,7 @@ func finish(t *testing.T, request func(done func(error))) error {
 // post submits a send. A refusal is passed to the outcome.
 func (c *client) post(m *message.Message, tx broker.Tx) outcome {
 	o := newOutcome()
-	if err := c.Send(m, tx, o.done); err != nil {
+	if err := c.Send(broker.Producer{}, m, tx, o.done); err != nil {
 		o <- err
 	}
 	return o

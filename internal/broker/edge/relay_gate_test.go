@@ -73,7 +73,7 @@ func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
 		tx := c.begin()
 		c.send(tx, stored(topic("t"), "waits for its tag"))
 		for i := range 66_000 {
-			check(t, c.Send(volatile(topic("unread"), numbered(i)), tx, nil))
+			check(t, c.Send(broker.Producer{}, volatile(topic("unread"), numbered(i)), tx, nil))
 		}
 		c.alive()
 		k.Broker.BeginHandover(t.Context(), master.HandoverOptions{})

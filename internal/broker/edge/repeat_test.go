@@ -23,7 +23,7 @@ func TestResumeAfterSnapshot(t *testing.T) {
 			k.a.LagLog()
 			if unanswered {
 				k.a.LoseAnswers()
-				go c.Send(stored(q, "x"), nil, func(error) {})
+				go c.Send(broker.Producer{}, stored(q, "x"), nil, func(error) {})
 			}
 			synctest.Wait()
 			k.a.CatchUp(true)

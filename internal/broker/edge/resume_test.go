@@ -194,7 +194,7 @@ func TestConnectionClosingReasons(t *testing.T) {
 		"a refusal before a logged send": {"", func(k *cluster, c *client) {
 			c.send(nil, stored(q, "first"))
 			k.a.LoseAnswers()
-			check(k.t, c.SendFrom(broker.Producer{ID: strings.Repeat("x", broker.MaxDuplicateID+1)}, stored(q, "refused"), nil, nil))
+			check(k.t, c.Send(broker.Producer{ID: strings.Repeat("x", broker.MaxDuplicateID+1)}, stored(q, "refused"), nil, nil))
 			c.post(stored(q, "logged"), nil)
 			until(k.t, "the send is logged", k.has("q", 2))
 		}, "the outcome of a request is unknown"},
@@ -303,7 +303,9 @@ func TestTransferRepeatsADeletionThatHasNotStarted(t *testing.T) {
 		k, _ := withFullQueue(t)
 		c := k.connect(k.a, "id")
 		check(t, finish(t, c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "d"}).Close))
-		startBlocking(func(done func(error)) { _ = c.Session().Send(stored(q, "blocks the relay"), nil, done) })
+		startBlocking(func(done func(error)) {
+			_ = c.Session().Send(broker.Producer{}, stored(q, "blocks the relay"), nil, done)
+		})
 		removed := startBlocking(func(done func(error)) { c.RemoveDurable("id", "d", done) })
 		k.Transfer()
 		check(t, await(t, removed))
@@ -332,7 +334,7 @@ func TestTransferAfterACloseWithABlockedSend(t *testing.T) {
 		old := k.connect(k.a, "id")
 		old.consume("q")
 		old.expect("first")
-		startBlocking(func(done func(error)) { _ = old.Send(stored(q, "blocked"), nil, done) })
+		startBlocking(func(done func(error)) { _ = old.Send(broker.Producer{}, stored(q, "blocked"), nil, done) })
 		old.Conn.Close()
 		next := k.connect(k.b, "id")
 		next.consume("q")

@@ -19,7 +19,7 @@ func TestLoginWaitsForSalvagedConnection(t *testing.T) {
 			old.send(departingQueue, "confirmed")
 			k.a.Detach()
 			synctest.Wait()
-			check(t, old.Send(stored(departingQueue, "held"), nil, nil))
+			check(t, old.Send(broker.Producer{}, stored(departingQueue, "held"), nil, nil))
 			await(t, k.a.Attach())
 			synctest.Wait()
 			next := make(chan *departingClient, 1)
@@ -50,7 +50,7 @@ func TestSalvagedSendRespectsNoLocal(t *testing.T) {
 		old.send(topic, "confirmed")
 		k.a.Detach()
 		synctest.Wait()
-		check(t, old.Send(stored(topic, "held"), nil, nil))
+		check(t, old.Send(broker.Producer{}, stored(topic, "held"), nil, nil))
 		await(t, k.a.Attach())
 		synctest.Wait()
 		if n := k.Broker.Usage().Stored; n != 2 {
@@ -66,7 +66,7 @@ func TestLoginWaitsForSalvagedConnectionAtTheNextMaster(t *testing.T) {
 		old.send(departingQueue, "confirmed")
 		k.a.Detach()
 		synctest.Wait()
-		check(t, old.Send(stored(departingQueue, "held"), nil, nil))
+		check(t, old.Send(broker.Producer{}, stored(departingQueue, "held"), nil, nil))
 		await(t, k.a.Attach())
 		synctest.Wait()
 		k.Crash()
@@ -163,7 +163,7 @@ func TestSalvageContinuesAfterLeave(t *testing.T) {
 		exited.send(q, "confirmed")
 		k.a.Detach()
 		synctest.Wait()
-		check(t, exited.Send(stored(q, "held"), nil, nil))
+		check(t, exited.Send(broker.Producer{}, stored(q, "held"), nil, nil))
 		exited.Leave()
 		await(t, k.a.Attach())
 		synctest.Wait()
@@ -187,7 +187,7 @@ func TestDroppedSendsAreReported(t *testing.T) {
 			synctest.Wait()
 			k.a.Detach()
 			synctest.Wait()
-			check(t, c.Send(stored(q, "held"), nil, nil))
+			check(t, c.Send(broker.Producer{}, stored(q, "held"), nil, nil))
 			logout := start(c.After)
 			drop(k)
 			wantKind(t, await(t, logout), broker.KindUnknown)
@@ -233,8 +233,8 @@ func TestSuccessorCancelsBlockedSalvagedSends(t *testing.T) {
 				k.a.Detach()
 				synctest.Wait()
 			}
-			check(t, old.Send(stored(q, "blocked"), nil, nil))
-			check(t, old.Send(stored(topic("status"), "busy"), nil, nil))
+			check(t, old.Send(broker.Producer{}, stored(q, "blocked"), nil, nil))
+			check(t, old.Send(broker.Producer{}, stored(topic("status"), "busy"), nil, nil))
 			if name == "salvaged" {
 				await(t, k.a.Attach())
 			}
@@ -269,8 +269,8 @@ func TestSalvageNeverFollowsASuccessorOnItsNode(t *testing.T) {
 			watcher.expect("idle")
 			k.a.Detach()
 			synctest.Wait()
-			check(t, old.Send(stored(q, "blocked"), nil, nil))
-			check(t, old.Send(stored(topic("status"), "busy"), nil, nil))
+			check(t, old.Send(broker.Producer{}, stored(q, "blocked"), nil, nil))
+			check(t, old.Send(broker.Producer{}, stored(topic("status"), "busy"), nil, nil))
 			k.Hold(true, false) // the admission takes a round trip through the log
 			k.a.Attach()
 			synctest.Wait()
@@ -302,7 +302,7 @@ func TestSalvageNeverFollowsASuccessorOnItsNode(t *testing.T) {
 
 // A slave loses the master during a drain. A protocol that still owes a response calls Leave before Close.
 func TestNoSalvageBehindADrainedClient(t *testing.T) {
-	for name, end := range map[string]func(broker.Conn){"Close": (broker.Conn).Close, "Leave": (broker.Conn).Leave} {
+	for name, end := range map[string]func(broker.FullConn){"Close": (broker.FullConn).Close, "Leave": (broker.FullConn).Leave} {
 		simulate(t, name, func(t *testing.T) {
 			k := newCluster(t, master.Config{})
 			old := k.connect(k.a, "")
@@ -336,7 +336,7 @@ func TestNoSalvageBehindADirectSuccessor(t *testing.T) {
 			watcher.expect("idle")
 			k.a.Detach()
 			synctest.Wait()
-			check(t, old.Send(stored(status, "busy"), nil, nil))
+			check(t, old.Send(broker.Producer{}, stored(status, "busy"), nil, nil))
 			var at broker.Broker = k.b
 			if name == "direct" {
 				at = k.Broker

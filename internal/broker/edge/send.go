@@ -174,11 +174,7 @@ func (q *request) sendAnswered(a *answer) {
 	}
 }
 
-func (c *line) Send(m *message.Message, tx broker.Tx, done func(error)) error {
-	return c.SendFrom(broker.Producer{}, m, tx, done)
-}
-
-func (c *line) SendFrom(p broker.Producer, m *message.Message, tx broker.Tx, done func(error)) error {
+func (c *line) Send(p broker.Producer, m *message.Message, tx broker.Tx, done func(error)) error {
 	q := c.newRequest(relaywire.RequestSend, relaywire.FlagOrdered)
 	q.Producer = p
 	return c.send(q, m, transactionOf(tx), done)

@@ -65,7 +65,7 @@ func TestLostSendWithoutAReplyIsReported(t *testing.T) {
 		c, err := dial(t, k.a, login)
 		check(t, err)
 		c.send(nil, stored(q, "first"))
-		check(t, c.SendFrom(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, func(error) {}))
+		check(t, c.Send(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, func(error) {}))
 		synctest.Wait()
 		_, err = dial(t, k.Broker, login)
 		check(t, err)
@@ -80,7 +80,7 @@ func TestSendThatTimesOutDuringADisconnectIsCounted(t *testing.T) {
 	for name, want := range map[string]int64{"connected": 0, "disconnecting": 1} {
 		simulate(t, name, func(t *testing.T) {
 			k, c := withFullQueue(t)
-			check(t, c.Send(stored(q, "blocked"), nil, nil))
+			check(t, c.Send(broker.Producer{}, stored(q, "blocked"), nil, nil))
 			if want > 0 {
 				c.PrepareDisconnect(t.Context())
 			}
@@ -106,7 +106,7 @@ func TestRequestWithoutAReplyWaitsAtTheNextMaster(t *testing.T) {
 				tx.NoReply()
 				tx.Commit(done)
 			} else {
-				check(t, c.SendFrom(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, done))
+				check(t, c.Send(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, done))
 			}
 			time.Sleep(time.Second)
 			k.Transfer()
@@ -136,7 +136,7 @@ func TestDefaultModeFollowsTheRoute(t *testing.T) {
 			k := newCluster(t, master.Config{})
 			c := k.connect(k.a, "client")
 			c.subscribe(tt.spec)
-			check(t, c.SendFrom(broker.Producer{DefaultMode: true}, stored(tt.to, "m"), nil, nil))
+			check(t, c.Send(broker.Producer{DefaultMode: true}, stored(tt.to, "m"), nil, nil))
 			if got := c.expect("m")[0].Message.Persistent; got != tt.want {
 				t.Errorf("the message is persistent: %t", got)
 			}
@@ -291,7 +291,7 @@ func TestNoForwardedMessageOvertakesARefusedOne(t *testing.T) {
 		check(t, err)
 		forward := func(text string) <-chan error {
 			done := make(chan error, 1)
-			check(t, c.SendFrom(broker.Producer{Forwarded: true, Follows: true}, stored(q, text), nil, func(err error) { done <- err }))
+			check(t, c.Send(broker.Producer{Forwarded: true, Follows: true}, stored(q, text), nil, func(err error) { done <- err }))
 			return done
 		}
 		check(t, await(t, forward("first")))
@@ -660,7 +660,7 @@ func TestMigrationLeavesNoBlockedSend(t *testing.T) {
 		k, _ := withFullQueue(t)
 		c, err := dial(t, k.a, broker.ConnInfo{ID: "ID:quorate-migrate-", ClientID: "tool"})
 		check(t, err)
-		go func() { _ = c.Send(stored(q, "blocked"), nil, nil) }() // the send is cancelled
+		go func() { _ = c.Send(broker.Producer{}, stored(q, "blocked"), nil, nil) }() // the send is cancelled
 		synctest.Wait()
 		c.Leave()
 		c.Conn.Close()
@@ -716,7 +716,7 @@ func TestRefusedRequestInATransactionIsReturned(t *testing.T) {
 		c.send(nil, request)
 		tx, err := c.Begin()
 		check(t, err)
-		wantKind(t, c.Send(request.With("ACTION_START_TIME", "1"), tx, func(error) {}), broker.KindInvalidArgument)
+		wantKind(t, c.Send(broker.Producer{}, request.With("ACTION_START_TIME", "1"), tx, func(error) {}), broker.KindInvalidArgument)
 	})
 }
 

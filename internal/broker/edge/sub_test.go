@@ -181,7 +181,7 @@ func TestSelectorsOnEdgesAcrossMasters(t *testing.T) {
 		k := newCluster(t, withPolicy(func(p *policy.Policy) { p.WindowMessages = 20 }))
 		sender, sent := k.connect(k.a, ""), newOutcome()
 		for n := range depth {
-			check(t, sender.Send(stored(q, numbered(n)).With("n", int32(n)), nil, sent.done))
+			check(t, sender.Send(broker.Producer{}, stored(q, numbered(n)).With("n", int32(n)), nil, sent.done))
 			if n%100 == 99 {
 				for range 100 {
 					check(t, await(t, sent))
@@ -236,7 +236,7 @@ func TestReturningClientNeedsNoNewAllowance(t *testing.T) {
 		for i := range limits.TopicsPerMatch {
 			c.send(nil, stored(topic(fmt.Sprint("t.", i)), fmt.Sprint(i)))
 		}
-		c.ExpectReconnect()
+		c.PrepareDisconnect(t.Context())
 		c.Conn.Close()
 		synctest.Wait()
 		permit(nil)
@@ -256,7 +256,7 @@ func TestTwoSubscriptionsWithOneID(t *testing.T) {
 		c, err := dial(t, k.a, info)
 		check(t, err)
 		c.subscribe(broker.Spec{ID: "s", Destination: topic("old")})
-		c.ExpectReconnect()
+		edge.ExpectReconnect(c.Conn)
 		c.Conn.Close()
 		c, err = dial(t, k.a, info)
 		check(t, err)

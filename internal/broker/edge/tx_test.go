@@ -149,7 +149,7 @@ func TestTransactedSendWaitsForTheBlockedSendsOfItsCaller(t *testing.T) {
 		check(t, err)
 		c.post(stored(q, "blocked"), nil)
 		c.TakenOver() // is answered when the send has blocked
-		transacted := startBlocking(func(done func(error)) { _ = c.Send(stored(q, "transacted"), tx, done) })
+		transacted := startBlocking(func(done func(error)) { _ = c.Send(broker.Producer{}, stored(q, "transacted"), tx, done) })
 		if len(transacted) > 0 {
 			t.Fatal("the transacted send has overtaken the blocked one")
 		}
@@ -224,7 +224,7 @@ func TestCommitFailsIfTheNextMasterRefusesAnAcceptedSend(t *testing.T) {
 		c.send(tx, stored(q, "transacted"))
 		k.Hold(true, false)
 		c.post(stored(q, "delays the later answers"), nil)
-		check(t, c.Send(stored(other, "accepted"), tx, nil))
+		check(t, c.Send(broker.Producer{}, stored(other, "accepted"), tx, nil))
 		committed := start(tx.Commit)
 		synctest.Wait()
 		guard.Store(guardFor("r,w"))
@@ -241,7 +241,7 @@ func TestCommitFailsIfItsConnectionEndedDuringASend(t *testing.T) {
 		tx := c.begin()
 		c.send(tx, stored(queue("out"), "transacted"))
 		c.post(stored(q, "blocked"), nil)
-		returned := startBlocking(func(done func(error)) { done(c.Send(stored(queue(""), "invalid"), tx, nil)) })
+		returned := startBlocking(func(done func(error)) { done(c.Send(broker.Producer{}, stored(queue(""), "invalid"), tx, nil)) })
 		edge.FailOnEdge(c.Conn)
 		check(t, await(t, returned))
 		committed := start(tx.Commit)
@@ -363,7 +363,7 @@ func TestSettlementAboveTheOperationsOfATransaction(t *testing.T) {
 		k := newCluster(t, master.Config{})
 		c := k.connect(k.a, "")
 		for range n {
-			check(t, c.Send(stored(q, "m"), nil, nil))
+			check(t, c.Send(broker.Producer{}, stored(q, "m"), nil, nil))
 		}
 		c.alive()
 		s := c.subscribe(broker.Spec{Destination: q, Pull: true})
@@ -395,6 +395,8 @@ func TestExposureOfManySubscriptions(t *testing.T) {
 		for i := range topics {
 			topics[i] = message.Destination{Kind: message.Topic, Name: "t." + strconv.Itoa(i)}
 		}
-		check(t, finish(t, func(done func(error)) { check(t, c.Send(stored(message.Join(topics), "m"), nil, done)) }))
+		check(t, finish(t, func(done func(error)) {
+			check(t, c.Send(broker.Producer{}, stored(message.Join(topics), "m"), nil, done))
+		}))
 	})
 }

@@ -317,7 +317,7 @@ func TestRemovalIncludesAppliedMessages(t *testing.T) {
 		synctest.Wait()
 		resume := make(chan struct{})
 		late.delay.Store(new(func() { <-resume }))
-		if err := a.c.Send(persistent(queueNamed("q"), "2"), nil, nil); err != nil {
+		if err := a.c.Send(broker.Producer{}, persistent(queueNamed("q"), "2"), nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -633,7 +633,7 @@ func TestRetryOfAForwardedDeadLetter(t *testing.T) {
 		m := persistent(dlq, original.Name).With(propCause, "failed").With(message.BrokerPath, "[east]")
 		m.Original = original
 		done := make(chan error, 1)
-		r.must(c.c.SendFrom(broker.Producer{Forwarded: true}, m, nil, func(err error) { done <- err }))
+		r.must(c.c.Send(broker.Producer{Forwarded: true}, m, nil, func(err error) { done <- err }))
 		r.must(await(t, done))
 	}
 	_, err := r.b.SendBack(t.Context(), dlq.Name, Selection{Most: 1})
@@ -653,7 +653,7 @@ func TestBrokerPathOfAMessageThatHasFailedHere(t *testing.T) {
 	c := r.connect("client")
 	c.subscribe(broker.Spec{Destination: topicNamed("t"), DurableName: "s"})
 	c.subscribe(broker.Spec{Destination: queueNamed("q")})
-	r.must(c.c.SendFrom(broker.Producer{Forwarded: true}, persistent(queueNamed("q"), "1").With(message.BrokerPath, "[east]"), nil, nil))
+	r.must(c.c.Send(broker.Producer{Forwarded: true}, persistent(queueNamed("q"), "1").With(message.BrokerPath, "[east]"), nil, nil))
 	r.settleAs(c.expect("1")[0], broker.Outcome{Result: broker.Poisoned})
 	_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
 	r.must(err)
@@ -724,7 +724,7 @@ func TestRetryReturnsOnlyToABrokerWithAConsumer(t *testing.T) {
 		m := persistent(sharedDLQ, "1").With(propCause, "failed").With(message.BrokerPath, "[east]")
 		m.Original = queueNamed("q")
 		receiver.subscribe(broker.Spec{Destination: m.Original, Via: "[east]", Selector: message.BrokerPath + " IS NULL", Replay: replay})
-		r.must(wait(t, func(done func(error)) { r.must(c.c.SendFrom(broker.Producer{Forwarded: true}, m, nil, done)) }))
+		r.must(wait(t, func(done func(error)) { r.must(c.c.Send(broker.Producer{Forwarded: true}, m, nil, done)) }))
 		_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
 		if r.must(err); replay == "" {
 			receiver = c

@@ -29,7 +29,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	}
 	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
 	defer timing.AfterGrace(ctx, 5*time.Second, c.Close)()
-	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(o, nil, done) })
+	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(broker.Producer{}, o, nil, done) })
 }
 
 // A Batch is a series of messages from an operator.

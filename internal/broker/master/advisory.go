@@ -412,7 +412,7 @@ func (a *advisor) sendForwarded() {
 		for _, f := range all {
 			m := *f.msg
 			m.Original, m.Destination = m.Destination, f.to
-			err := c.await(c.Ctx, func(done func(error)) error { return c.Send(&m, nil, done) })
+			err := c.await(c.Ctx, func(done func(error)) error { return c.Send(broker.Producer{}, &m, nil, done) })
 			if err != nil && c.Ctx.Err() == nil && a.master.host.ShouldLog("forward advisory") {
 				a.master.logFailure(err, "Cannot forward an advisory", "destination", f.to.String())
 			}

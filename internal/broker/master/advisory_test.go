@@ -86,7 +86,7 @@ func TestConsumerAdvisories(t *testing.T) {
 	w := r.watch("Consumer.Queue.q", "Consumer.Topic.t", "Consumer.Topic.x&sbquo;queue://y")
 	w.expectAdvisories("Consumer.Queue.q event=ConsumerAdded consumerCount=1 clientId=a")
 	s := a.subscribe(broker.Spec{Destination: queueNamed("q"), Selector: "a = 1"})
-	w.expectAdvisories("Consumer.Queue.q event=ConsumerAdded consumerCount=2 originBrokerName=b consumerId=" + s.ID() + " connectionId=" + a.c.ID() + " orignalDestination=queue://q")
+	w.expectAdvisories("Consumer.Queue.q event=ConsumerAdded consumerCount=2 originBrokerName=b consumerId=" + s.ID() + " connectionId=" + a.c.Info().ID + " orignalDestination=queue://q")
 	if err := wait(t, s.Close); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestProducerAdvisories(t *testing.T) {
 	w := r.watch("Producer.Queue.q", "Producer.Topic.t", "Producer.Topic.t.later")
 	a, b := r.connect("a"), r.connect("b")
 	a.sends(queueNamed("q"), 1, 3)
-	w.expectAdvisories("Producer.Queue.q event=ProducerAdded producerCount=1 clientId=a producerId=" + a.c.ID() + ":1:1")
+	w.expectAdvisories("Producer.Queue.q event=ProducerAdded producerCount=1 clientId=a producerId=" + a.c.Info().ID + ":1:1")
 	b.sends(queueNamed("q"), 1, 1)
 	w.expectAdvisories("Producer.Queue.q producerCount=2 clientId=b")
 	a.sends(topicNamed("t"), 1, 1)
@@ -170,7 +170,7 @@ func TestAdvisoriesOfConnectionsAndDestinations(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := r.watch("TempQueue", "TempTopic")
-	w.expectAdvisories("TempQueue event=DestinationAdded orignalDestination=temp-queue://T1 connectionId=" + a.c.ID())
+	w.expectAdvisories("TempQueue event=DestinationAdded orignalDestination=temp-queue://T1 connectionId=" + a.c.Info().ID)
 	if _, err := a.c.TempDestination(message.TempTopic, "T2"); err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestAdvisoriesOfLimits(t *testing.T) {
 	a := r.connect("a")
 	a.sends(queueNamed("q"), 1, 1)
 	wantKind(t, a.trySend(persistent(queueNamed("q"), "2"), nil), broker.KindResourceLimit)
-	w.expectAdvisories("FastProducer.Queue.q clientId=a producerId="+a.c.ID()+":1:1", "FULL.Queue.q usageName=maxQueueMessages usageCount=1")
+	w.expectAdvisories("FastProducer.Queue.q clientId=a producerId="+a.c.Info().ID+":1:1", "FULL.Queue.q usageName=maxQueueMessages usageCount=1")
 }
 
 // A wildcard subscription to all advisories does not leave an advisory topic for each deleted

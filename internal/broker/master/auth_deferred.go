@@ -56,7 +56,7 @@ func (w *deferredWork) send(ctx context.Context, record, clientID string, m *mes
 	user.Info().ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
 	defer context.AfterFunc(ctx, user.Cancel)() // ends a send that flow control has blocked
-	return user.await(ctx, func(done func(error)) error { return user.closedError(user.Send(m, nil, done)) })
+	return user.await(ctx, func(done func(error)) error { return user.closedError(user.Send(broker.Producer{}, m, nil, done)) })
 }
 
 // ownerPrincipal returns the current permissions of the owner of a persistent session. It returns

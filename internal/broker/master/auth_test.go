@@ -71,7 +71,7 @@ func TestEveryPermission(t *testing.T) {
 	root := r.login("root")
 	send := func(o *client, d message.Destination, props ...message.Property) error {
 		done := make(chan error, 1)
-		if err := o.c.Send(&message.Message{Destination: d, Persistent: true, Body: []byte("x"), Properties: props}, nil, func(err error) { done <- err }); err != nil {
+		if err := o.c.Send(broker.Producer{}, &message.Message{Destination: d, Persistent: true, Body: []byte("x"), Properties: props}, nil, func(err error) { done <- err }); err != nil {
 			return err
 		}
 		return await(t, done)
@@ -124,13 +124,13 @@ func TestEveryPermission(t *testing.T) {
 				return err
 			}
 			defer tx.Rollback(nil)
-			return o.c.Send(&message.Message{Destination: queueNamed("t.q")}, tx, nil)
+			return o.c.Send(broker.Producer{}, &message.Message{Destination: queueNamed("t.q")}, tx, nil)
 		}},
 		{"browse jobs", "w", func(o *client, _ string) error {
-			return o.c.Send(&message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("t.q"), Properties: browse}, nil, nil)
+			return o.c.Send(broker.Producer{}, &message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("t.q"), Properties: browse}, nil, nil)
 		}},
 		{"browse jobs with a hidden reply queue", "never", func(o *client, _ string) error {
-			return o.c.Send(&message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("hidden.there"), Properties: browse}, nil, nil)
+			return o.c.Send(broker.Producer{}, &message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("hidden.there"), Properties: browse}, nil, nil)
 		}},
 		{"announce a producer", "w", func(o *client, _ string) error { return o.c.MaySend(queueNamed("t.q")) }},
 		{"announce a new queue", "a", func(o *client, n string) error { return o.local().auth().mayCreateAll(queueNamed(n)) }},
@@ -231,7 +231,7 @@ func TestWildcardsSkipUnreadableDestinations(t *testing.T) {
 	send := func(name string) {
 		t.Helper()
 		done := make(chan error, 1)
-		if err := root.c.Send(&message.Message{Destination: queueNamed(name), Body: []byte(name)}, nil, func(err error) { done <- err }); err != nil {
+		if err := root.c.Send(broker.Producer{}, &message.Message{Destination: queueNamed(name), Body: []byte(name)}, nil, func(err error) { done <- err }); err != nil {
 			t.Fatal(err)
 		}
 		if err := await(t, done); err != nil {

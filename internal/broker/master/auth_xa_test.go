@@ -330,9 +330,9 @@ func TestJoinNeedsTheSameGroups(t *testing.T) {
 
 // The transaction manager commits on the first connection, and may not have seen the refusal of the second.
 func TestRefusedJoinFailsTheBranch(t *testing.T) {
-	for name, join := range map[string]func(broker.Conn) error{
-		"begin":  func(c broker.Conn) error { _, err := c.Branch(branchName, false); return err },
-		"replay": func(c broker.Conn) error { return c.RepeatBranch(branchName) },
+	for name, join := range map[string]func(broker.FullConn) error{
+		"begin":  func(c broker.FullConn) error { _, err := c.Branch(branchName, false); return err },
+		"replay": func(c broker.FullConn) error { return c.RepeatBranch(branchName) },
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, withPermissions)

@@ -34,7 +34,7 @@ func BenchmarkPath(b *testing.B) {
 			for range b.N {
 				m := persistent(d, body)
 				m.ID, m.Persistent = "ID:bench-1", kind == "persistent"
-				if err := sender.c.Send(m, nil, nil); err != nil {
+				if err := sender.c.Send(broker.Producer{}, m, nil, nil); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -47,7 +47,7 @@ func BenchmarkPath(b *testing.B) {
 // An acker acknowledges every delivery. It needs no lock, because the deliveries of one queue come
 // from one goroutine.
 type acker struct {
-	c    broker.Conn
+	c    broker.FullConn
 	left int
 	done chan struct{}
 }

@@ -206,7 +206,7 @@ func TestArrivalsDoNotPushAnEntryOutOfTheBin(t *testing.T) {
 		resume, ended := r.log.pause(), make(chan error, 2)
 		large := persistent(q, "2")
 		large.Body = make([]byte, 2000)
-		r.must(c.c.Send(large, nil, func(err error) { ended <- err }))
+		r.must(c.c.Send(broker.Producer{}, large, nil, func(err error) { ended <- err }))
 		go func() { ended <- r.b.Purge(t.Context(), "q") }()
 		synctest.Wait()
 		resume()

@@ -312,11 +312,11 @@ func TestMessagesForADeletedQueueKeepTheirOrder(t *testing.T) {
 			synctest.Wait()
 			var next func()
 			if strings.HasSuffix(name, "behind a persistent send") {
-				r.must(c.c.Send(persistent(queueNamed("other"), "2"), nil, nil))
+				r.must(c.c.Send(broker.Producer{}, persistent(queueNamed("other"), "2"), nil, nil))
 			}
 			bodies := strings.Fields("1 2 3 4 5 6 7 8")
 			for _, body := range bodies {
-				r.must(c.c.Send(volatileMessage(q, body), nil, nil))
+				r.must(c.c.Send(broker.Producer{}, volatileMessage(q, body), nil, nil))
 			}
 			if strings.HasPrefix(name, "transfer") {
 				go func() { ended <- errorOf(r.b.HandOver(t.Context())) }()
@@ -438,7 +438,7 @@ func TestRecreatingADeletedQueueNeedsPermission(t *testing.T) {
 			resume, ended := r.log.pause(), make(chan error, 1)
 			go func() { ended <- r.b.Delete(t.Context(), q.Name) }()
 			synctest.Wait()
-			r.must(c.c.Send(volatileMessage(q, "1"), nil, nil))
+			r.must(c.c.Send(broker.Producer{}, volatileMessage(q, "1"), nil, nil))
 			synctest.Wait()
 			resume()
 			r.must(<-ended)

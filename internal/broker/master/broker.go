@@ -226,7 +226,7 @@ func (b *Broker) LogIn(info broker.ConnInfo) (*broker.Login, error) {
 }
 
 // Connect implements broker.Broker.
-func (b *Broker) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, error) {
+func (b *Broker) Connect(info broker.ConnInfo, out broker.Outlet) (broker.FullConn, error) {
 	ms := b.current()
 	if ms == nil {
 		return nil, broker.NotServing()

@@ -64,7 +64,7 @@ func TestOrderAcrossKinds(t *testing.T) {
 	for i := 1; i <= 6; i++ {
 		m := persistent(queueNamed("q"), fmt.Sprint(i))
 		m.Persistent = i%2 == 1
-		if err := a.c.Send(m, nil, func(err error) { ch <- fmt.Sprint(i, err) }); err != nil {
+		if err := a.c.Send(broker.Producer{}, m, nil, func(err error) { ch <- fmt.Sprint(i, err) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -380,10 +380,10 @@ func TestFailover(t *testing.T) {
 	r.quiet()
 	resume := r.log.pause()
 	res := make(chan error, 2)
-	if err := a.c.Send(persistent(d, "unknown"), nil, func(err error) { res <- err }); err != nil {
+	if err := a.c.Send(broker.Producer{}, persistent(d, "unknown"), nil, func(err error) { res <- err }); err != nil {
 		t.Fatal(err)
 	}
-	a.c.Send(volatileMessage(d, "behind"), nil, func(err error) { res <- err })
+	a.c.Send(broker.Producer{}, volatileMessage(d, "behind"), nil, func(err error) { res <- err })
 	r.log.failWith(store.ErrUnknown)
 	resume()
 	for range 2 {
@@ -394,7 +394,7 @@ func TestFailover(t *testing.T) {
 	if err := await(t, a.closed); !errors.Is(err, broker.ErrUnknown) {
 		t.Fatalf("closed with %v", err)
 	}
-	if err := a.c.Send(persistent(d, "x"), nil, nil); broker.KindOf(err) != broker.KindNotMaster {
+	if err := a.c.Send(broker.Producer{}, persistent(d, "x"), nil, nil); broker.KindOf(err) != broker.KindNotMaster {
 		t.Fatalf("send on a closed connection: %v", err)
 	}
 	r.failover()
@@ -535,7 +535,7 @@ func TestAdmissionBlocksTheSenderAlone(t *testing.T) {
 	res := make(chan error, 100)
 	go func() {
 		for i := range 50 {
-			if err := b.c.Send(persistent(queueNamed("other"), fmt.Sprint(i)), nil, func(err error) { res <- err }); err != nil {
+			if err := b.c.Send(broker.Producer{}, persistent(queueNamed("other"), fmt.Sprint(i)), nil, func(err error) { res <- err }); err != nil {
 				res <- err
 			}
 		}
@@ -559,7 +559,7 @@ func TestDuplicates(t *testing.T) {
 	a := r.connect("")
 	for range 2 {
 		if err := wait(t, func(done func(error)) {
-			if err := a.c.SendFrom(broker.Producer{Name: "p", Sequence: 1}, persistent(queueNamed("q"), "1"), nil, done); err != nil {
+			if err := a.c.Send(broker.Producer{Name: "p", Sequence: 1}, persistent(queueNamed("q"), "1"), nil, done); err != nil {
 				done(err)
 			}
 		}); err != nil {

@@ -12,9 +12,7 @@ import (
 // must not hold a delivery whose acknowledgement would be lost, and its next connection must not
 // overtake its last requests, which take another route to the master.
 
-func (c *localConn) PrepareDisconnect(ctx context.Context) {
-	c.ExpectReconnect()
-}
+func (c *localConn) PrepareDisconnect(context.Context) { c.expectReconnect() }
 
 // stopDeliveries is the master's part of PrepareDisconnect. It also applies to later subscriptions.
 // When it returns, the Outlet has received the last delivery of the stopped subscriptions.

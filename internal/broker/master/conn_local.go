@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-// A localConn is a request queue of a connection at the master. broker.Conn documents its exported methods.
+// A localConn is a request queue of a connection at the master. broker.FullConn documents its exported methods.
 type localConn struct {
 	*connection
 	pipe pipeline
@@ -30,7 +30,7 @@ type localConn struct {
 // newLine returns a new request queue.
 func (c *connection) newLine() *localConn { return &localConn{connection: c} }
 
-func (c *localConn) Session() broker.Conn { return c.newLine() }
+func (c *localConn) Session() broker.FullConn { return c.newLine() }
 
 // is reports whether c and o belong to the same connection. o may be nil.
 func (c *localConn) is(o *localConn) bool { return o != nil && c.connection == o.connection }
@@ -43,7 +43,7 @@ type connection struct {
 	main       *localConn // the first request queue
 	id         uint64
 	since      time.Time
-	expected   atomic.Bool       // ExpectReconnect was called
+	expected   atomic.Bool       // expectReconnect was called
 	left       atomic.Bool       // Leave was called
 	departing  atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
 	discarded  atomic.Int64      // see countDiscarded

@@ -30,11 +30,11 @@ func TestSessionsDoNotWaitForEachOther(t *testing.T) {
 	stored, blocked := make(chan error, 1), make(chan error, 1)
 	m := persistent(queueNamed("other"), "2")
 	m.Body = make([]byte, 900)
-	if err := one.Send(m, nil, func(err error) { stored <- err }); err != nil {
+	if err := one.Send(broker.Producer{}, m, nil, func(err error) { stored <- err }); err != nil {
 		t.Fatal(err)
 	}
 	go func() {
-		if err := one.Send(m, nil, func(err error) { blocked <- err }); err != nil {
+		if err := one.Send(broker.Producer{}, m, nil, func(err error) { blocked <- err }); err != nil {
 			blocked <- err
 		}
 	}()
@@ -83,10 +83,10 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 				}
 			}
 			for n := range 50 {
-				if err := line.Send(persistent(queueNamed(fmt.Sprint("q", n%3)), "x"), nil, nil); err != nil {
+				if err := line.Send(broker.Producer{}, persistent(queueNamed(fmt.Sprint("q", n%3)), "x"), nil, nil); err != nil {
 					t.Error(err)
 				}
-				if err := line.Send(volatileMessage(reply, "x"), nil, nil); err != nil {
+				if err := line.Send(broker.Producer{}, volatileMessage(reply, "x"), nil, nil); err != nil {
 					t.Error(err)
 				}
 			}
@@ -98,7 +98,7 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 	}
 	// The first request whose outcome is unknown closes the connection with all its sessions.
 	r.log.failWith(store.ErrUnknown)
-	a.c.Session().Send(persistent(queueNamed("q0"), "x"), nil, nil)
+	a.c.Session().Send(broker.Producer{}, persistent(queueNamed("q0"), "x"), nil, nil)
 	await(t, a.closed)
 	_, err = a.c.Session().Begin()
 	wantKind(t, err, broker.KindNotMaster)

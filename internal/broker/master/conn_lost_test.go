@@ -45,7 +45,7 @@ func TestPoisonMessageIsDeadLetteredAlone(t *testing.T) {
 func TestIntendedEndCountsNothing(t *testing.T) {
 	for name, end := range map[string]func(*rig, *client){
 		"sign-off":    func(_ *rig, c *client) { c.c.SignOff() },
-		"planned":     func(_ *rig, c *client) { c.c.ExpectReconnect() },
+		"planned":     func(_ *rig, c *client) { c.local().expectReconnect() },
 		"by a broker": func(_ *rig, c *client) { c.c.(*localConn).Fail(broker.ErrConnectionClosed) },
 		"stop":        func(r *rig, _ *client) { r.b.PrepareStop() },
 	} {

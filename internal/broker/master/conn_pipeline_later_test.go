@@ -34,7 +34,7 @@ func (l *patientLog) Propose(data []byte, done func(any, error)) {
 func TestNobodyWaitsForADelayedAcknowledgement(t *testing.T) {
 	q := queueNamed("q")
 	send := func(_, other *client, done func(error)) {
-		if err := other.c.Send(persistent(q, "2"), nil, done); err != nil {
+		if err := other.c.Send(broker.Producer{}, persistent(q, "2"), nil, done); err != nil {
 			done(err)
 		}
 	}

@@ -25,10 +25,10 @@ func TestRefusedSendsReleaseInFlightBytes(t *testing.T) {
 	resume := r.log.pause()
 	done := make(chan error, 3)
 	report := func(err error) { done <- err }
-	if err := a.c.Send(persistent(q, "2"), nil, report); err != nil {
+	if err := a.c.Send(broker.Producer{}, persistent(q, "2"), nil, report); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.c.Send(volatileMessage(q, "3"), nil, report); err != nil {
+	if err := a.c.Send(broker.Producer{}, volatileMessage(q, "3"), nil, report); err != nil {
 		t.Fatal(err)
 	}
 	tx.Commit(report)
@@ -89,7 +89,7 @@ func TestOrderAcrossKindsWhileAnotherCompletes(t *testing.T) {
 	for i, m := range []string{"1", "2", "3"} {
 		msg := persistent(q, m)
 		msg.Persistent = i != 1
-		if err := a.c.Send(msg, nil, func(err error) { done <- err }); err != nil {
+		if err := a.c.Send(broker.Producer{}, msg, nil, func(err error) { done <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -72,7 +72,7 @@ func (t *connTable) byClient(key clientKey) *localConn {
 func (t *connTable) list() []*localConn { return t.all.all() }
 
 // connectDirect opens the connection of an authenticated client of the master's own ports.
-func (t *connTable) connectDirect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.Conn, err error) {
+func (t *connTable) connectDirect(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) (_ broker.FullConn, err error) {
 	ms := t.master
 	if info.AsOwner && ms.cfg.Access != nil {
 		if p, err = ms.deferred.ownerPrincipal(info.ClientID); err != nil {
@@ -144,7 +144,7 @@ func (t *connTable) enter(c *localConn) error {
 		}
 		if rc, ok := old.Outlet.(*relayConn); ok { // a resume of old could undo the changes of c
 			if rc.logReplaced(); rc.rl.mayHaveGivenUp() && c.sameClient(old) {
-				old.ExpectReconnect()
+				old.expectReconnect()
 			}
 		}
 		old.Fail(broker.Errorf(broker.KindInvalidClientID, "connect", "the client has reconnected from %s", c.Info().Remote))

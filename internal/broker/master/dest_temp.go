@@ -35,7 +35,7 @@ func (c *localConn) MirrorTemp(d message.Destination, via string, owner int64) e
 	return err
 }
 
-// A tempOrigin is what a bridge states about the original of a mirror; see Conn.MirrorTemp. It is zero for a client.
+// A tempOrigin is what a bridge states about the original of a mirror; see ConnTemp.MirrorTemp. It is zero for a client.
 type tempOrigin struct {
 	via   string
 	owner int64

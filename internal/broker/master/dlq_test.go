@@ -198,7 +198,7 @@ func TestABurstOfDeadLetters(t *testing.T) {
 	for i := range n {
 		m := persistent(queueNamed("q"), fmt.Sprint(i))
 		m.Expiration = 999_999
-		if err := a.c.Send(m, nil, func(err error) { ch <- err }); err != nil {
+		if err := a.c.Send(broker.Producer{}, m, nil, func(err error) { ch <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}

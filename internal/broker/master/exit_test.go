@@ -280,7 +280,7 @@ func TestNotEnqueued(t *testing.T) {
 	a, q, topic := r.connect(""), queueNamed("q"), topicNamed("t")
 	for range 2 {
 		r.must(wait(t, func(done func(error)) {
-			r.must(a.c.SendFrom(broker.Producer{ID: "once"}, persistent(q, "1"), nil, done))
+			r.must(a.c.Send(broker.Producer{ID: "once"}, persistent(q, "1"), nil, done))
 		}))
 	}
 	r.wantBalance(q, 1, 1, counted{ledger.Duplicate: 1})

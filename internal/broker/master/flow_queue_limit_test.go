@@ -149,7 +149,7 @@ func TestConcurrentSendersFillAQueueExactly(t *testing.T) {
 					m.Body = make([]byte, 10000)
 					senders.Go(func() {
 						for range 10 {
-							_ = c.c.Send(m, nil, nil) // most sends are refused
+							_ = c.c.Send(broker.Producer{}, m, nil, nil) // most sends are refused
 						}
 					})
 				}
@@ -388,13 +388,13 @@ func TestResendNeedsNoSpace(t *testing.T) {
 				if test.tx {
 					tx, _ = c.c.Begin()
 				}
-				r.must(wait(t, func(done func(error)) { r.must(c.c.SendFrom(test.p, test.m, tx, done)) }))
+				r.must(wait(t, func(done func(error)) { r.must(c.c.Send(test.p, test.m, tx, done)) }))
 				if test.tx {
 					r.must(wait(t, tx.Commit))
 				}
 				r.b.current().usage.store.full.Store(test.storeFull)
 			}
-			wantKind(t, c.c.SendFrom(broker.Producer{Name: "p", Sequence: 1, New: true}, test.m, nil, nil), broker.KindResourceLimit)
+			wantKind(t, c.c.Send(broker.Producer{Name: "p", Sequence: 1, New: true}, test.m, nil, nil), broker.KindResourceLimit)
 			r.wantBodies("small", "1", "2", "3")
 		})
 	}
@@ -440,7 +440,7 @@ func TestPurgeDuringACommitRespectsTheLimit(t *testing.T) {
 		go func() { _ = r.b.Purge(t.Context(), "q") }()
 		synctest.Wait()
 		tx.Commit(nil)
-		go func() { _ = other.c.Send(persistent(q, "2"), nil, nil) }()
+		go func() { _ = other.c.Send(broker.Producer{}, persistent(q, "2"), nil, nil) }()
 		r.log.slowly(resume)
 		synctest.Wait()
 		r.wantBodies("q", "again")
@@ -472,7 +472,7 @@ func TestReplacingCommitDelaysNobody(t *testing.T) {
 			admitted := make(chan error, 1)
 			go func() {
 				if name == "send" {
-					admitted <- sender.c.Send(persistent(q, "3"), nil, nil)
+					admitted <- sender.c.Send(broker.Producer{}, persistent(q, "3"), nil, nil)
 					return
 				}
 				second.Commit(nil)
@@ -760,7 +760,7 @@ func TestBlockedSendsAreLimited(t *testing.T) {
 		fill := func(c *client, p broker.Producer, fit int) {
 			refusals, earlier := make(chan error, fit+1), len(r.b.Blocked())
 			for range fit + 1 {
-				go func() { refusals <- c.c.Session().SendFrom(p, m, nil, nil) }()
+				go func() { refusals <- c.c.Session().Send(p, m, nil, nil) }()
 				synctest.Wait()
 			}
 			if n := len(r.b.Blocked()) - earlier; n != fit || len(refusals) != 1 {

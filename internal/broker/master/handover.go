@@ -18,7 +18,7 @@ import (
 // A planned transfer has these steps:
 //
 //  1. [Broker.BeginHandover] stops the deliveries and waits for the acknowledgements.
-//  2. The caller disconnects the clients. It calls [broker.Conn.ExpectReconnect] for each connection.
+//  2. The caller disconnects the clients. It calls [broker.Conn.PrepareDisconnect] for each connection.
 //  3. [Broker.HandOver] writes the volatile state to the log.
 //  4. The caller transfers leadership and calls [Broker.Stop].
 //  5. [Broker.Start] on the next master imports the state.

@@ -96,7 +96,8 @@ func (d *detachedClient) newSubscription(spec broker.Spec, sel *selector.Selecto
 	return &subscription{conn: d.conn, spec: spec, selector: sel, carriedOver: complete, serial: lastSubSerial.Add(1)}
 }
 
-func (c *localConn) ExpectReconnect() {
+// expectReconnect records that the connection is about to be closed for a planned reason; see Conn.PrepareDisconnect.
+func (c *localConn) expectReconnect() {
 	c.expected.Store(true)
 }
 

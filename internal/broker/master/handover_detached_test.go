@@ -50,7 +50,7 @@ func TestDrainDetachesOnlyForClientsThatResume(t *testing.T) {
 	}
 	replies := a.temp(message.TempQueue, "")
 	a.subscribe(broker.Spec{Destination: topicNamed("t")})
-	a.c.ExpectReconnect()
+	a.local().expectReconnect()
 	a.c.Close()
 	service.sendVolatile(topicNamed("t"), "event")
 	r.quiet()
@@ -133,7 +133,7 @@ func TestDetachedClientKeepsALargeBacklog(t *testing.T) {
 			a.subscribe(broker.Spec{ID: fmt.Sprint(i), Destination: m.Destination})
 		}
 		r.connect("").send(m, nil)
-		a.c.ExpectReconnect()
+		a.local().expectReconnect()
 		a.c.Close()
 		advance(2 * detachedCheck)
 		b := r.connectAs(resuming)
@@ -159,7 +159,7 @@ func TestDetachedClientIsDeletedAtAnOverrun(t *testing.T) {
 		for i := range copies {
 			a.subscribe(broker.Spec{ID: fmt.Sprint(i), Destination: m.Destination})
 		}
-		a.c.ExpectReconnect()
+		a.local().expectReconnect()
 		a.c.Close()
 		sender := r.connect("")
 		sender.send(persistent(m.Destination, string(m.Body[:5000])), nil) // fills the subscriptions' memory

@@ -43,9 +43,9 @@ func TestHandoverPassesOnItsGrowth(t *testing.T) {
 		},
 		"sends in flight": func(r *rig, a *client, begin func()) {
 			resume := r.log.pause()
-			r.must(a.c.Send(persistent(q, "stored"), nil, nil))
+			r.must(a.c.Send(broker.Producer{}, persistent(q, "stored"), nil, nil))
 			for range n {
-				r.must(a.c.Send(volatileMessage(q, handoverBody), nil, nil))
+				r.must(a.c.Send(broker.Producer{}, volatileMessage(q, handoverBody), nil, nil))
 			}
 			begin()
 			resume()
@@ -129,7 +129,7 @@ func TestDetachedSubscriptionsKeepTheGrowth(t *testing.T) {
 		m.Body = make([]byte, 1<<20)
 		p.send(m, nil)
 		synctest.Wait()
-		a.c.ExpectReconnect()
+		a.local().expectReconnect()
 		a.c.Close()
 		for range 2 {
 			time.Sleep(2 * detachedCheck)

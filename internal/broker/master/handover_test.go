@@ -28,7 +28,7 @@ func (r *rig) export() HandoverReport {
 	cancel()
 	r.b.BeginHandover(ended, HandoverOptions{})
 	for _, c := range r.b.current().conns.list() {
-		c.ExpectReconnect()
+		c.expectReconnect()
 		c.Close()
 	}
 	report, err := r.b.HandOver(context.Background())
@@ -216,7 +216,7 @@ func TestDetachedSubscriptionMissesNothing(t *testing.T) {
 	for i := range n {
 		ack(t, a.expect(fmt.Sprint(i))[0], false)
 		if i%10 == 0 {
-			a.c.ExpectReconnect()
+			a.local().expectReconnect()
 			a.c.Close()
 			a = r.connectAs(resuming)
 			a.subscribe(spec)
@@ -232,7 +232,7 @@ func TestDetachedObjectsExpire(t *testing.T) {
 	replies := a.temp(message.TempQueue, "ID:client-1:1")
 	spec := broker.Spec{ID: "s", Destination: topicNamed("t")}
 	a.subscribe(spec)
-	a.c.ExpectReconnect()
+	a.local().expectReconnect()
 	a.c.Close()
 	for _, to := range []message.Destination{replies, spec.Destination, {Kind: message.TempQueue, Name: "unknown"}} {
 		service.sendVolatile(to, "x")

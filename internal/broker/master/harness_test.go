@@ -261,7 +261,7 @@ const maxUnread = 4096
 // A client is an Outlet that collects its deliveries.
 type client struct {
 	t      testing.TB
-	c      broker.Conn
+	c      broker.FullConn
 	got    chan *broker.Delivery
 	closed chan error
 
@@ -376,7 +376,7 @@ func (o *client) send(m *message.Message, tx broker.Tx) {
 func (o *client) trySend(m *message.Message, tx broker.Tx) error {
 	o.t.Helper()
 	return wait(o.t, func(done func(error)) {
-		if err := o.c.Send(m, tx, done); err != nil {
+		if err := o.c.Send(broker.Producer{}, m, tx, done); err != nil {
 			done(err)
 		}
 	})
@@ -386,7 +386,7 @@ func (o *client) sends(d message.Destination, from, to int) {
 	o.t.Helper()
 	ch := make(chan error, to-from+1)
 	for i := from; i <= to; i++ {
-		if err := o.c.Send(persistent(d, fmt.Sprint(i)), nil, func(err error) { ch <- err }); err != nil {
+		if err := o.c.Send(broker.Producer{}, persistent(d, fmt.Sprint(i)), nil, func(err error) { ch <- err }); err != nil {
 			o.t.Fatal(err)
 		}
 	}

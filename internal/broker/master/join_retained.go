@@ -47,7 +47,7 @@ type missedMessage struct {
 const propRetained = "ActiveMQ.Retained"
 
 // mayWantRetained reports whether the subscription may need retained messages. MQTT has its own rules, and
-// uses Conn.Retained. A bridge would repeat them to all remote subscribers.
+// uses ConnRetained.Retained. A bridge would repeat them to all remote subscribers.
 func (s *subscription) mayWantRetained() bool {
 	if s.spec.Resumed || !s.isApplication() || usesSessions(s.conn.Info()) {
 		return false

@@ -140,7 +140,7 @@ type resources struct {
 	connectionBytes int64 // sum of the charges of connections; guarded by mu
 	reserveBytes    int64 // sum of the charges with mayUseReserve; guarded by mu
 
-	reserved map[*localConn]int // see Conn.ReserveSubscriptions; guarded by mu
+	reserved map[*localConn]int // see ConnStoredSession.ReserveSubscriptions; guarded by mu
 }
 
 func (rs *resources) init(configured *limits.Quotas) {

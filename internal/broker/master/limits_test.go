@@ -99,7 +99,7 @@ func TestRefusalWithoutAReplyIsLogged(t *testing.T) {
 			for range 2 {
 				if wait(t, func(done func(error)) {
 					m := persistent(queueNamed("q"), "").With("p", strings.Repeat("x", c.property))
-					if err := sender.c.SendFrom(broker.Producer{NoReply: c.noReply}, m, nil, done); err != nil {
+					if err := sender.c.Send(broker.Producer{NoReply: c.noReply}, m, nil, done); err != nil {
 						done(err)
 					}
 				}) == nil {
@@ -544,7 +544,7 @@ func TestEvictionLosesNoMessage(t *testing.T) {
 		go func() {
 			for i := range each {
 				m := volatileMessage(topicNamed(fmt.Sprint("t.", (n+i)%30)), fmt.Sprint(n, " ", i))
-				if err := c.Send(m, nil, func(err error) { failed <- err }); err != nil {
+				if err := c.Send(broker.Producer{}, m, nil, func(err error) { failed <- err }); err != nil {
 					failed <- err
 				}
 			}

@@ -288,7 +288,7 @@ func (rl *relay) release(cause error) {
 	for _, rc := range conns {
 		if c := rc.conn.Load(); c != nil {
 			if gaveUp {
-				c.ExpectReconnect()
+				c.expectReconnect()
 			}
 			c.Close()
 		}

@@ -18,7 +18,7 @@ func init() {
 	handle(relaywire.CallClose, (*relayRequest).close)
 	handle(relaywire.CallLeave, setter(func(c *localConn, end relaywire.ConnEnd) { c.prepareEnd(end); c.Leave() }))
 	handle(relaywire.CallTakenOver, getter((*localConn).TakenOver))
-	handle(relaywire.CallExpectReconnect, setter(func(c *localConn, _ relaywire.None) { c.ExpectReconnect() }))
+	handle(relaywire.CallExpectReconnect, setter(func(c *localConn, _ relaywire.None) { c.expectReconnect() }))
 	handle(relaywire.CallStopDeliveries, withResult(func(c *localConn, _ relaywire.None) (int64, error) {
 		err := c.stopDeliveries()
 		return c.countDiscarded(), err
@@ -165,7 +165,7 @@ func (c *localConn) retainedPage(t relaywire.RetainedRequest) (p relaywire.Retai
 	return p, nil
 }
 
-// relayChangeSession is the master's end of Conn.ChangeSession.
+// relayChangeSession is the master's end of ConnStoredSession.ChangeSession.
 func relayChangeSession(q *relayRequest, change session.Change, done func([]*relaywire.Error, error)) {
 	q.onLine.conn.ChangeSession(change, func(refused []error, err error) {
 		all := make([]*relaywire.Error, len(refused))

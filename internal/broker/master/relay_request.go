@@ -187,7 +187,7 @@ func (q *relayRequest) startSend(c *localConn, tx *transaction) error {
 		}
 		return c.SendOnce(note[0], note[1], q.Message, q.done)
 	case q.Sub == 0:
-		return c.SendFrom(q.Producer, q.Message, tx, q.done)
+		return c.Send(q.Producer, q.Message, tx, q.done)
 	case q.onSub == nil:
 		return q.missing("subscription")
 	}

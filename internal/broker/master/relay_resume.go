@@ -236,7 +236,7 @@ func (c *resumingConn) closeIfFailed() {
 	}
 	rc := c.rc
 	if conn := rc.conn.Load(); conn != nil {
-		conn.ExpectReconnect() // it may have taken over detached objects
+		conn.expectReconnect() // it may have taken over detached objects
 		conn.Close()
 	}
 	rc.forget()

@@ -22,7 +22,7 @@ func TestRoutesAreBounded(t *testing.T) {
 	names := strings.NewReplacer("0", first+",", "1", second+",")
 	for i := range fit + 10 {
 		name := names.Replace(fmt.Sprintf("%011b1", i)) + first
-		if err := a.c.Send(volatileMessage(queueNamed(name), ""), nil, nil); err != nil {
+		if err := a.c.Send(broker.Producer{}, volatileMessage(queueNamed(name), ""), nil, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

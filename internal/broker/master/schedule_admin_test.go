@@ -49,7 +49,7 @@ func TestReceivedMessageIsScheduledAgain(t *testing.T) {
 		if id := textProperty(c.expect("m")[0].Message, propJob); id != jobName(1) || time.Since(began) < time.Minute {
 			t.Errorf("the message has arrived after %v with the job id %s", time.Since(began), id)
 		}
-		r.must(c.c.SendFrom(broker.Producer{Forwarded: true}, m, nil, nil))
+		r.must(c.c.Send(broker.Producer{Forwarded: true}, m, nil, nil))
 		c.expect("m")
 		r.wantJobs()
 	})
@@ -227,7 +227,7 @@ func TestRemoveOfAMissingJobSparesTheNextOne(t *testing.T) {
 		root.send(scheduledAs("a"), nil)
 		wantKind(t, writer.cancel(jobName(1)), broker.KindSecurity)
 		resume, done := r.log.pause(), make(chan error, 2)
-		r.must(root.c.Send(scheduledAs("b"), nil, func(err error) { done <- err }))
+		r.must(root.c.Send(broker.Producer{}, scheduledAs("b"), nil, func(err error) { done <- err }))
 		go func() { done <- writer.cancel(jobName(2)) }()
 		synctest.Wait()
 		resume()
@@ -371,7 +371,7 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 	c.send(scheduledAs("own"), nil)
 	c.subscribe(broker.Spec{Destination: queueNamed("in")})
 	m := persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[east, activemq]")
-	r.must(c.c.SendFrom(broker.Producer{Forwarded: true}, m, nil, nil))
+	r.must(c.c.Send(broker.Producer{Forwarded: true}, m, nil, nil))
 	id := textProperty(c.expect("tick")[0].Message, propJob)
 	if id != "ID:job-1@east" {
 		t.Errorf("the job id is %q", id)

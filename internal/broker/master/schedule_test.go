@@ -39,7 +39,7 @@ func TestDelayedDuplicate(t *testing.T) {
 			t.Helper()
 			c := r.connect("")
 			if err := wait(t, func(done func(error)) {
-				if err := c.c.SendFrom(broker.Producer{Name: "p", Sequence: 1}, delayed(d, "1", 1000), nil, done); err != nil {
+				if err := c.c.Send(broker.Producer{Name: "p", Sequence: 1}, delayed(d, "1", 1000), nil, done); err != nil {
 					done(err)
 				}
 			}); err != nil {
@@ -109,7 +109,7 @@ func TestManyDue(t *testing.T) {
 		for i := range n {
 			m := persistent(d, fmt.Sprint(i))
 			m.Properties = []message.Property{{Name: propDelay, Value: int64(5000)}}
-			if err := c.c.Send(m, nil, func(err error) { ch <- err }); err != nil {
+			if err := c.c.Send(broker.Producer{}, m, nil, func(err error) { ch <- err }); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -121,7 +121,7 @@ func TestManyDue(t *testing.T) {
 		resume := r.log.pause()
 		time.Sleep(6 * time.Second)
 		early := make(chan error, 1)
-		if err := c.c.Send(delayed(d, "early", 0), nil, func(err error) { early <- err }); err != nil {
+		if err := c.c.Send(broker.Producer{}, delayed(d, "early", 0), nil, func(err error) { early <- err }); err != nil {
 			t.Fatal(err)
 		}
 		resume()
@@ -163,7 +163,7 @@ func TestDuplicateIDs(t *testing.T) {
 				}
 			}
 			if err := wait(t, func(done func(error)) {
-				if err := c.c.SendFrom(broker.Producer{ID: id}, m, tx, done); err != nil {
+				if err := c.c.Send(broker.Producer{ID: id}, m, tx, done); err != nil {
 					done(err)
 				}
 			}); err != nil {
@@ -189,7 +189,7 @@ func TestDuplicateIDs(t *testing.T) {
 		c.nothing(r)
 		c.subscribe(broker.Spec{Destination: queueNamed("other")})
 		c.expect("elsewhere")
-		wantKind(t, c.c.SendFrom(broker.Producer{ID: string(make([]byte, broker.MaxDuplicateID+1))}, persistent(d, "x"), nil, nil), broker.KindInvalidArgument)
+		wantKind(t, c.c.Send(broker.Producer{ID: string(make([]byte, broker.MaxDuplicateID+1))}, persistent(d, "x"), nil, nil), broker.KindInvalidArgument)
 	})
 }
 

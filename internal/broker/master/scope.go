@@ -124,6 +124,6 @@ func (s *Scope) ChangesSchedules(m *message.Message) bool { return s.b.ChangesSc
 func (s *Scope) ResetsStatistics(m *message.Message) bool { return s.b.ResetsStatistics(m) }
 
 // Connect opens an ordinary connection, which has the permissions of its own login.
-func (s *Scope) Connect(info broker.ConnInfo, out broker.Outlet) (broker.Conn, error) {
+func (s *Scope) Connect(info broker.ConnInfo, out broker.Outlet) (broker.FullConn, error) {
 	return s.b.Connect(info, out)
 }

@@ -13,11 +13,7 @@ import (
 // A message passes through five stages: accept, route, admit, log and publish. sendTo runs them, and this file has
 // them in that order. DESIGN.md lists the stages that each other entrance uses.
 
-func (c *localConn) Send(m *message.Message, tx broker.Tx, done func(error)) error {
-	return c.SendFrom(broker.Producer{}, m, tx, done)
-}
-
-func (c *localConn) SendFrom(p broker.Producer, m *message.Message, in broker.Tx, done func(error)) (err error) {
+func (c *localConn) Send(p broker.Producer, m *message.Message, in broker.Tx, done func(error)) (err error) {
 	tx := transactionOf(in)
 	s := outgoing{msg: m, producer: p, defaultMode: p.DefaultMode && c.master.cfg.Force == AsSent}
 	if p.NoReply && tx == nil {

@@ -17,7 +17,7 @@ var duplicateKeys = map[string]broker.Producer{"sequence": {Name: "p", Sequence:
 func sendFrom(t *testing.T, o *client, p broker.Producer, tx broker.Tx) {
 	t.Helper()
 	err := wait(t, func(done func(error)) {
-		if err := o.c.SendFrom(p, persistent(queueNamed("t.q"), "x"), tx, done); err != nil {
+		if err := o.c.Send(p, persistent(queueNamed("t.q"), "x"), tx, done); err != nil {
 			done(err)
 		}
 	})
@@ -93,7 +93,7 @@ func TestForwardedNonPersistentMessageArrivesOnce(t *testing.T) {
 		o := r.connect("")
 		for i, body := range bodies {
 			done := make(chan error, 1)
-			err := o.c.SendFrom(broker.Producer{Name: "p", Sequence: uint64(i + 1), Forwarded: true}, volatileMessage(q, body), nil, func(err error) { done <- err })
+			err := o.c.Send(broker.Producer{Name: "p", Sequence: uint64(i + 1), Forwarded: true}, volatileMessage(q, body), nil, func(err error) { done <- err })
 			if err == nil {
 				err = <-done
 			}
@@ -123,7 +123,7 @@ func TestForwardedTopicMessageReachesEachSubscriberOnce(t *testing.T) {
 	forward := func(sequence uint64, body string) {
 		copies++
 		r.must(wait(t, func(done func(error)) {
-			r.must(bridge.c.SendFrom(broker.Producer{Name: "p", Sequence: sequence, Forwarded: true}, persistent(topic, body).With("copy", copies), nil, done))
+			r.must(bridge.c.Send(broker.Producer{Name: "p", Sequence: sequence, Forwarded: true}, persistent(topic, body).With("copy", copies), nil, done))
 		}))
 	}
 	exact.subscribe(broker.Spec{Destination: topic})
@@ -174,7 +174,7 @@ func TestForwardedDuplicateIsPerSender(t *testing.T) {
 				for _, s := range c.sends {
 					m := persistent(q, "x")
 					m.Wire, p.Forwarded = &message.Wire{Sender: s.sender, Resent: s.resent}, true
-					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.SendFrom(p, m, nil, done)) }))
+					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.Send(p, m, nil, done)) }))
 				}
 				r.quiet()
 				if n := int(r.depth(q)) - 1; n != c.want {
@@ -210,7 +210,7 @@ func TestRedundantRoutesFlagTheSecondCopy(t *testing.T) {
 				for _, p := range []broker.Producer{{Name: "p", Sequence: uint64(i + 1)}, {ID: strconv.Itoa(i)}} {
 					m := persistent(topic, "x")
 					m.Wire, p.Forwarded = &message.Wire{Sender: via.sender}, true
-					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(via.user).c.SendFrom(p, m, nil, done)) }))
+					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(via.user).c.Send(p, m, nil, done)) }))
 					if got := o.expect("x")[0].Redelivered; got != (round == 1) {
 						t.Errorf("failover %v, copy %d of %+v by %v: redelivered is %v", failover, round+1, p, via, got)
 					}
@@ -226,7 +226,7 @@ func TestOvertakenCopyIsFlagged(t *testing.T) {
 	forward := func(r *rig, via *client, sender string) {
 		m := persistent(topic, "x")
 		m.Wire = &message.Wire{Sender: sender}
-		if err := via.c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, nil); err != nil {
+		if err := via.c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, nil); err != nil {
 			r.t.Error(err)
 		}
 	}
@@ -242,7 +242,7 @@ func TestOvertakenCopyIsFlagged(t *testing.T) {
 			o.subscribe(broker.Spec{Destination: topic})
 			slow.sends(queueNamed("q"), 1, 1)
 			resume := r.log.pause()
-			r.must(slow.c.Send(persistent(queueNamed("q"), "earlier"), nil, nil))
+			r.must(slow.c.Send(broker.Producer{}, persistent(queueNamed("q"), "earlier"), nil, nil))
 			forward(r, slow, "ann")
 			go forward(r, fast, "ann")
 			if synctest.Wait(); closed {
@@ -266,7 +266,7 @@ func TestOvertakenCopyIsFlagged(t *testing.T) {
 		other := persistent(topicNamed("other"), "x") // another route, which avoids the full queue
 		other.Wire = &message.Wire{Sender: "bob"}
 		o.subscribe(broker.Spec{Destination: other.Destination})
-		r.must(fast.c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, other, nil, nil))
+		r.must(fast.c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, other, nil, nil))
 		synctest.Wait()
 		fast.subscribe(broker.Spec{Destination: queueNamed("full")})
 		ack(t, fast.expect("1")[0], false)
@@ -286,7 +286,7 @@ func TestResendOfUnloggedMessage(t *testing.T) {
 					tx, _ = o.c.Begin()
 				}
 				err := wait(t, func(done func(error)) {
-					if err := o.c.SendFrom(p, volatileMessage(q, body), tx, done); err != nil {
+					if err := o.c.Send(p, volatileMessage(q, body), tx, done); err != nil {
 						done(err)
 					}
 				})
@@ -324,7 +324,7 @@ func TestQueueMessageWithMoreHopsIsFlagged(t *testing.T) {
 			p.Forwarded = true
 			for _, path := range []string{"[a]", "[a, b]", "[a, b]", "[a, c]", "[a, b, c]"} {
 				m := persistent(q, path).With(message.BrokerPath, path)
-				r.must(wait(t, func(done func(error)) { r.must(o.c.SendFrom(p, m, nil, done)) }))
+				r.must(wait(t, func(done func(error)) { r.must(o.c.Send(p, m, nil, done)) }))
 			}
 			for i, d := range o.expect("[a]", "[a, b]", "[a, b, c]") {
 				if d.Redelivered != (i > 0) {
@@ -338,7 +338,7 @@ func TestQueueMessageWithMoreHopsIsFlagged(t *testing.T) {
 
 // forwardOver sends a copy of one message that has passed the brokers in path.
 func forwardOver(o *client, path string, m *message.Message, done func(error)) {
-	if err := o.c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m.With(message.BrokerPath, path), nil, done); err != nil {
+	if err := o.c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m.With(message.BrokerPath, path), nil, done); err != nil {
 		o.t.Error(err)
 	}
 }
@@ -471,7 +471,7 @@ func TestOvertakenQueueMessageOfAnotherLoginIsFlagged(t *testing.T) {
 			r, q := newRig(t, withPermissions), queueNamed("t.q")
 			forward := func(user string, m *message.Message) {
 				p.Forwarded = true
-				r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.SendFrom(p, m, nil, done)) }))
+				r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.Send(p, m, nil, done)) }))
 			}
 			sendFrom(t, r.loginAgain("root"), broker.Producer{}, nil) // creates the queue
 			forward("w", withWire(persistent(q, "resend"), message.Wire{Resent: true}))
@@ -504,7 +504,7 @@ func TestDroppedCopyPassesFullQueue(t *testing.T) {
 		o := r.connect("")
 		tx, err := o.c.Begin()
 		r.must(err)
-		r.must(o.c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, persistent(topic, "x"), tx, nil))
+		r.must(o.c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, persistent(topic, "x"), tx, nil))
 		go tx.Commit(func(error) {})
 		if synctest.Wait(); r.depth(full) != 1 {
 			t.Errorf("the queue has %d messages", r.depth(full))
@@ -524,6 +524,6 @@ func TestRefusalsOfABridgeAreBounded(t *testing.T) {
 		if i > maxRefusedBytes/refusalOverhead {
 			t.Fatal("the connection is still open")
 		}
-		wantKind(t, o.c.SendFrom(broker.Producer{Forwarded: true}, persistent(queueNamed("full,"+strings.Repeat(" ", i)+"full"), "2"), nil, nil), broker.KindResourceLimit)
+		wantKind(t, o.c.Send(broker.Producer{Forwarded: true}, persistent(queueNamed("full,"+strings.Repeat(" ", i)+"full"), "2"), nil, nil), broker.KindResourceLimit)
 	}
 }

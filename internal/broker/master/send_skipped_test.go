@@ -95,7 +95,7 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 					}
 					m := forwardedOver(c.path)
 					m.Persistent = stored
-					refused := f.connectAs(c.from).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: c.from.Via != ""}, m, nil, f.must) != nil
+					refused := f.connectAs(c.from).c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: c.from.Via != ""}, m, nil, f.must) != nil
 					synctest.Wait()
 					if displaced := f.b.Totals().Count(ledger.QueueFull) > 0; (refused || displaced) == c.skipped {
 						t.Errorf("the message is refused: %v, or has displaced another: %v", refused, displaced)
@@ -127,7 +127,7 @@ func TestNamesakeOfAnOfflineBridgeIsReported(t *testing.T) {
 			sub.Client = "NC_us_east_inbound_hub"
 			fullBridge{r, sub}.open(broker.ConnInfo{Via: "[us_east]", Cluster: "1", MessageTTL: c.ttl}).c.Close()
 			synctest.Wait()
-			r.must(r.connectAs(c.from).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver(c.from.Via), nil, r.must))
+			r.must(r.connectAs(c.from).c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver(c.from.Via), nil, r.must))
 			synctest.Wait()
 			if got := log.count("give each broker its own name"); got != c.want {
 				t.Errorf("%d warnings, want %d", got, c.want)
@@ -143,7 +143,7 @@ func TestSkippedBurstLeavesNothing(t *testing.T) {
 		east, sent := f.connectAs(bridgeToEast), uint64(0)
 		send := func() {
 			sent++
-			f.must(east.c.SendFrom(broker.Producer{Name: "p", Sequence: sent, Forwarded: true}, forwardedOver("[east]"), nil, f.must))
+			f.must(east.c.Send(broker.Producer{Name: "p", Sequence: sent, Forwarded: true}, forwardedOver("[east]"), nil, f.must))
 		}
 		burst := func() {
 			resume := f.log.pause()
@@ -183,7 +183,7 @@ func TestUnlimitedSubscriptionKeepsTheMessagesOfAnOutage(t *testing.T) {
 		f := fullBridge{newRig(t, nil), subscriptionForEast("")}
 		east, west := f.open(bridgeToEast), f.connectAs(bridgeToWest)
 		for want := range uint64(2) {
-			f.must(west.c.SendFrom(broker.Producer{Name: "p", Sequence: want + 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must))
+			f.must(west.c.Send(broker.Producer{Name: "p", Sequence: want + 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must))
 			if synctest.Wait(); f.pending() != want {
 				t.Errorf("the subscription has %d messages, want %d", f.pending(), want)
 			}
@@ -196,7 +196,7 @@ func TestBridgeReleasesTheSendsThatItWouldSkip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, sent := newFullBridge(t, policy.Default().Overflow, ""), make(chan error, 1)
 		go func() {
-			sent <- f.connectAs(bridgeToWest).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must)
+			sent <- f.connectAs(bridgeToWest).c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must)
 		}()
 		if synctest.Wait(); len(sent) > 0 {
 			t.Fatal("the send has not waited: ", <-sent)
@@ -219,7 +219,7 @@ func TestResentEchoIsDropped(t *testing.T) {
 				if i > 0 && stored {
 					f.failover()
 				}
-				f.must(f.connectAs(bridgeToEast).c.SendFrom(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, f.must))
+				f.must(f.connectAs(bridgeToEast).c.Send(broker.Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, f.must))
 				synctest.Wait()
 			}
 			if n := f.b.Totals().Count(ledger.Duplicate); n != 1 {

@@ -72,7 +72,7 @@ func (r *scanRig) fill(change func(n int, m *message.Message)) {
 		if change != nil {
 			change(n, m)
 		}
-		if err := sender.c.Send(m, nil, nil); err != nil {
+		if err := sender.c.Send(broker.Producer{}, m, nil, nil); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -361,7 +361,7 @@ func (q *deepQueue) fill() {
 		m.ID = "ID:producer.example.com-40123-1798113480000-1:1:1:1:" + strconv.Itoa(n)
 		if n%1000 == 999 || n == q.depth-1 {
 			sender.send(m, nil)
-		} else if err := sender.c.Send(m, nil, nil); err != nil {
+		} else if err := sender.c.Send(broker.Producer{}, m, nil, nil); err != nil {
 			q.t.Fatal(err)
 		}
 	}

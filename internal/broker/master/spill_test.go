@@ -173,7 +173,7 @@ func TestUnwritableSpillOfPersistentMessages(t *testing.T) {
 		go func() {
 			for range n {
 				<-time.After(time.Millisecond) // virtual time passes when the loader has seen the previous message
-				if err := a.c.Send(persistent(topic, strings.Repeat("x", 1000)), nil, func(err error) { sent <- err }); err != nil {
+				if err := a.c.Send(broker.Producer{}, persistent(topic, strings.Repeat("x", 1000)), nil, func(err error) { sent <- err }); err != nil {
 					sent <- err
 				}
 			}

@@ -21,7 +21,7 @@ func TestCommitUnblocksSenders(t *testing.T) {
 	sent := make(chan error, n)
 	go func() {
 		for i := range n {
-			if err := a.c.Send(numbered(q, i), nil, func(err error) { sent <- err }); err != nil {
+			if err := a.c.Send(broker.Producer{}, numbered(q, i), nil, func(err error) { sent <- err }); err != nil {
 				sent <- err
 			}
 		}
@@ -81,7 +81,7 @@ func TestCopiesAreAdmitted(t *testing.T) {
 	r.quiet()
 	sent := 0
 	for ; ; sent++ {
-		if err := a.c.Send(numbered(topicNamed("VirtualTopic.t"), sent), nil, nil); err != nil {
+		if err := a.c.Send(broker.Producer{}, numbered(topicNamed("VirtualTopic.t"), sent), nil, nil); err != nil {
 			wantKind(t, err, broker.KindResourceLimit)
 			break
 		}
@@ -221,7 +221,7 @@ func TestBurstToSlowSubscribersObeysTempUsage(t *testing.T) {
 			r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { time.Sleep(time.Millisecond) }}) // the burst outruns the shard
 			var err error
 			for i := 0; i < 1000 && err == nil; i++ {
-				err = a.c.Send(numbered(topicNamed(to), i), nil, nil)
+				err = a.c.Send(broker.Producer{}, numbered(topicNamed(to), i), nil, nil)
 			}
 			wantKind(t, err, broker.KindResourceLimit)
 			if r.quiet(); spill.Usage() > 2*limit {

@@ -81,7 +81,7 @@ func (c *localConn) replyWithStatistics(request *message.Message, fields []messa
 	if reply.Body, err = payload.EncodeMap(fields); err != nil {
 		return &broker.Error{Kind: broker.KindInternal, Op: "send statistics", Err: err}
 	}
-	return c.Send(reply, nil, nil)
+	return c.Send(broker.Producer{}, reply, nil, nil)
 }
 
 // replyForDestinations sends one reply for each matching destination. The pattern is the part of

@@ -45,7 +45,7 @@ type subscription struct {
 	awaitsTopic bool
 
 	pinned      bool        // see pinNames
-	inherited   bool        // it continues a detached subscription; see ExpectReconnect
+	inherited   bool        // it continues a detached subscription; see expectReconnect
 	carriedOver bool        // and that backlog is complete
 	deniedQueue atomic.Bool // createWildcardQueue has lacked a permission
 	replayed    atomic.Bool // a persistent message was replayed to it

@@ -67,7 +67,7 @@ func TestSelectorsOverTheWholeQueue(t *testing.T) {
 					m = withProperty(m, "hot", true)
 					want = append(want, fmt.Sprint(i))
 				}
-				if err := a.c.Send(m, nil, nil); err != nil {
+				if err := a.c.Send(broker.Producer{}, m, nil, nil); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -355,7 +355,7 @@ func TestPriorities(t *testing.T) {
 			for i := range 200 {
 				m := persistent(d, fmt.Sprint(i))
 				m.Priority, m.Persistent = uint8(i%10), kind == "persistent"
-				if err := a.c.Send(m, nil, nil); err != nil {
+				if err := a.c.Send(broker.Producer{}, m, nil, nil); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -62,7 +62,7 @@ func TestCancelledPurge(t *testing.T) {
 			t.Fatal(err)
 		}
 		sent := make(chan error, 1)
-		if err := a.c.Send(persistent(d, "new"), nil, func(err error) { sent <- err }); err != nil {
+		if err := a.c.Send(broker.Producer{}, persistent(d, "new"), nil, func(err error) { sent <- err }); err != nil {
 			t.Fatal(err)
 		}
 		resume()
@@ -80,7 +80,7 @@ func TestRemoveDurableInUseElsewhere(t *testing.T) {
 	a, b := r.connect("A"), r.connect("B")
 	d := topicNamed("t")
 	a.subscribe(broker.Spec{Destination: d, DurableName: "s"})
-	for _, line := range []broker.Conn{b.c, b.c.Session(), a.c.Session()} {
+	for _, line := range []broker.FullConn{b.c, b.c.Session(), a.c.Session()} {
 		wantKind(t, wait(t, func(done func(error)) { line.RemoveDurable("A", "s", done) }), broker.KindInUse)
 	}
 	b.send(persistent(d, "1"), nil)
@@ -479,7 +479,7 @@ func TestBackfillTakesWhatTheSubscriptionWouldHaveReceived(t *testing.T) {
 			m := persistent(topicNamed("t"), body)
 			m.ID = "ID:p:1:1:1"
 			r.must(wait(t, func(done func(error)) {
-				r.must(r.connect("").c.SendFrom(broker.Producer{Name: "ID:p:1:1", Sequence: 1, New: true}, m, nil, done))
+				r.must(r.connect("").c.Send(broker.Producer{Name: "ID:p:1:1", Sequence: 1, New: true}, m, nil, done))
 			}))
 		}
 		c.subscribe(late("t"))

@@ -558,7 +558,7 @@ func TestLostConnectionsSparePrefetchedMessages(t *testing.T) {
 			for i := range messages {
 				m := persistent(to, fmt.Sprint(i))
 				m.Persistent = !test.volatile
-				if err := p.c.Send(m, nil, nil); err != nil {
+				if err := p.c.Send(broker.Producer{}, m, nil, nil); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -729,7 +729,7 @@ func TestAcknowledgementsBehindTheLogAreBounded(t *testing.T) {
 		c.subscribe(broker.Spec{Destination: topic, Prefetch: 1})
 		c.sends(q, 1, 1)
 		resume, received := r.log.pause(), 0
-		r.must(c.c.Send(persistent(q, "2"), nil, nil))
+		r.must(c.c.Send(broker.Producer{}, persistent(q, "2"), nil, nil))
 		drain := func() {
 			for synctest.Wait(); len(c.got) > 0; synctest.Wait() {
 				d := <-c.got

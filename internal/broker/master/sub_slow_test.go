@@ -63,7 +63,7 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 	if len(idle.closed)+len(live.closed)+len(east.closed) > 0 {
 		t.Fatal("a consumer that is not slow was aborted")
 	}
-	if n := log.count("aborting connection:" + full.c.ID() + " with 1 slow consumers"); n != 1 {
+	if n := log.count("aborting connection:" + full.c.Info().ID + " with 1 slow consumers"); n != 1 {
 		t.Fatalf("%d lines, want 1", n)
 	}
 	if n := log.count("is no longer slow"); n != 1 {

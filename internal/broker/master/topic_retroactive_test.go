@@ -86,7 +86,7 @@ func TestRetroactiveJoinKeepsOrder(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := range n {
-			if err := a.c.Send(volatileMessage(topicNamed("t"), fmt.Sprint(i)), nil, nil); err != nil {
+			if err := a.c.Send(broker.Producer{}, volatileMessage(topicNamed("t"), fmt.Sprint(i)), nil, nil); err != nil {
 				t.Error(err)
 			}
 		}

@@ -347,7 +347,7 @@ func (c *localConn) Branches() []store.Branch {
 	})
 }
 
-// Branches is like Conn.Branches, without permission checks.
+// Branches is like ConnXA.Branches, without permission checks.
 func (b *Broker) Branches() ([]store.Branch, error) {
 	if ms := b.current(); ms != nil {
 		return ms.cfg.Store.Branches(), nil

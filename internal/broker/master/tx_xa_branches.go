@@ -19,7 +19,7 @@ type branches struct {
 
 	mu           sync.Mutex
 	all          map[store.Xid]*branch
-	rollbackOnly map[string]*broker.RollbackOnlySet // by Conn.Sender, so that no user can remove the marks of another
+	rollbackOnly map[string]*broker.RollbackOnlySet // by ConnJMS.Sender, so that no user can remove the marks of another
 	conns        map[*connection]int                // the references of prepared branches; see countConns
 	warnedShared sync.Once
 

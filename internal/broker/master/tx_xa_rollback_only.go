@@ -57,7 +57,7 @@ func reusedIDError(op string, x store.Xid) error {
 
 func reusedBranchKey(x store.Xid) string { return endedBranchKey(x) + "/reused" }
 
-// reusers returns the users, by Conn.Sender, whose new work was refused because a prepared branch has its id. Their
+// reusers returns the users, by ConnJMS.Sender, whose new work was refused because a prepared branch has its id. Their
 // prepare, one-phase commit and next rollback refer to that work. The caller has claimed the branch.
 func (bs *branches) reusers(x store.Xid) (users []string) {
 	for _, text := range strings.Split(bs.master.retained.state.get(brokerRecords, reusedBranchKey(x)), ";")[1:] {

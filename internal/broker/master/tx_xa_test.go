@@ -426,7 +426,7 @@ func TestSharedBranchIsReportedOnce(t *testing.T) {
 		var log logBuffer
 		r := newRig(t, func(c *Config) { c.Logger = log.logger() })
 		a, b := r.connect("").c, r.connect("").c
-		for i, c := range []broker.Conn{a, a.Session(), b, b} {
+		for i, c := range []broker.FullConn{a, a.Session(), b, b} {
 			_, err := c.Branch(branchName, false)
 			r.must(err)
 			if n := log.count("rmIdFromConnectionId"); n != i/2 {

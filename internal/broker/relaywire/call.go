@@ -161,7 +161,7 @@ type BranchNumbers struct {
 type TempRequest struct {
 	Kind  message.Kind
 	Name  string
-	Via   string `cbor:",omitempty"` // see Conn.MirrorTemp
+	Via   string `cbor:",omitempty"` // see ConnTemp.MirrorTemp
 	Owner int64  `cbor:",omitempty"` // likewise
 }
 

@@ -49,7 +49,7 @@ func (out *Messages) fill(s *model.Session, page *master.Page) (memory int) {
 func inQueue(m Message, s *model.Session, seen *master.Seen) Message {
 	m.Place, m.Redelivered, m.Failures = string(seen.Place), seen.Redelivered, seen.Count
 	if seen.Consumer != nil {
-		m.Consumer = s.Client(seen.Consumer.Conn().ID())
+		m.Consumer = s.Client(seen.Consumer.Conn().Info().ID)
 	}
 	if seen.Job != nil {
 		m.Job = new(model.JobOf(seen.Job))

@@ -21,7 +21,7 @@ func TestProducers(t *testing.T) {
 		for range messages {
 			done := make(chan error, 1)
 			m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "orders"}, Body: []byte("12345"), Persistent: true}
-			if err := c.Send(m, nil, func(err error) { done <- err }); err != nil {
+			if err := c.Send(broker.Producer{}, m, nil, func(err error) { done <- err }); err != nil {
 				t.Fatal(err)
 			}
 			if err := <-done; err != nil {

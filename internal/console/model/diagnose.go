@@ -274,13 +274,13 @@ func (q *diagnosis) checkFirstMessages() {
 func (q *diagnosis) groupOwner(group string) (evidence, conns []string) {
 	for _, g := range q.groups {
 		if g.Name == group && g.Owner != nil {
-			id := g.Owner.Conn().ID()
+			id := g.Owner.Conn().Info().ID
 			return []string{fmt.Sprintf("%s owns the group and has not acknowledged %d of the group's messages", q.m.Client(id), g.Outstanding)}, []string{id}
 		}
 	}
 	for _, t := range q.inFlight { // the group is no longer assigned to a consumer, but its former owner still holds some of its messages
 		if t.Message.GroupID == group {
-			id := t.Consumer.Conn().ID()
+			id := t.Consumer.Conn().Info().ID
 			return []string{fmt.Sprintf("%s still holds message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}
 		}
 	}

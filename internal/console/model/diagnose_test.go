@@ -80,7 +80,7 @@ func TestWhyBlamesABridgeOnlyForForwardedMessages(t *testing.T) {
 		if path != nil {
 			m = m.With(message.BrokerPath, path)
 		}
-		if err := c.Conn.SendFrom(broker.Producer{Forwarded: path != nil}, m, nil, nil); err != nil {
+		if err := c.Conn.Send(broker.Producer{Forwarded: path != nil}, m, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		q.Subscribe(c, broker.Spec{Prefetch: 1, Selector: "colour = 'red' AND " + message.BrokerPath + " IS NULL"})

@@ -205,10 +205,10 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	defer c.conn.Close()
 	// A blocked send occupies one of the port's connections. The delay is for clients that close without reading the response.
 	defer timing.AfterGrace(r.Context(), abandonDelay, c.conn.Close)()
-	c.conn.AddProducer(c.conn.ID()+":1:1", message.Destination{}) // anonymous, as in ActiveMQ
-	m.ID = c.conn.ID() + ":1:1:1"
+	c.conn.AddProducer(c.conn.Info().ID+":1:1", message.Destination{}) // anonymous, as in ActiveMQ
+	m.ID = c.conn.Info().ID + ":1:1:1"
 	confirmed := make(chan error, 1)
-	if err := c.conn.Send(m, nil, func(err error) { confirmed <- err }); err != nil {
+	if err := c.conn.Send(broker.Producer{}, m, nil, func(err error) { confirmed <- err }); err != nil {
 		return "", c.explain(err)
 	}
 	select {

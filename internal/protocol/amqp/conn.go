@@ -29,7 +29,7 @@ type connection struct {
 	login    *broker.Login // result of the SASL exchange, or nil without SASL
 	user     string        // user name sent by the client
 	password string
-	bc       broker.Conn // nil before the Open
+	bc       brokerConn // nil before the Open
 	clientID string
 	userID   string // JMSXUserID of the client's messages
 	maxFrame uint32 // the client's max-frame-size, in bytes
@@ -53,6 +53,16 @@ type connection struct {
 	}
 	closing *barrier // sends the Close
 	out     writer
+}
+
+// A brokerConn is the part of a connection to the broker that AMQP needs.
+type brokerConn interface {
+	broker.Conn
+	broker.ConnDurables
+	broker.ConnMultiplex
+	broker.ConnProducers
+	broker.ConnTemp
+	broker.ConnTx
 }
 
 func newConnection(conn net.Conn, b broker.Broker, o Options) *connection {

@@ -209,7 +209,7 @@ func (c *connection) handleClose() {
 	answer := func() {
 		for _, l := range links {
 			c.closing.add()
-			l.brokerConn().After(c.closing.completed)
+			l.requestQueue().After(c.closing.completed)
 		}
 		c.bc.After(c.closing.completed)
 	}

@@ -22,7 +22,7 @@ type consumer struct {
 	remoteHandle   uint32 // the client's handle
 	dest           message.Destination
 	name           string              // of the link; after the Attach, of its subscription if it has one
-	conn           broker.Conn         // the link's own request queue in the broker
+	conn           brokerConn          // the link's own request queue in the broker
 	temp           message.Destination // temporary destination that is deleted with the link, or zero
 	durable        bool
 	group          string // group of a shared subscription; see broker.Spec
@@ -330,8 +330,8 @@ func (k *consumer) sendFlow() {
 	}})
 }
 
-func (k *consumer) localHandle() uint32     { return k.handle }
-func (k *consumer) brokerConn() broker.Conn { return k.conn }
+func (k *consumer) localHandle() uint32      { return k.handle }
+func (k *consumer) requestQueue() brokerConn { return k.conn }
 
 // detach ends the subscription at once, so that its unsettled messages return to their queue. A
 // message that has an outcome in an open transaction stays reserved until the transaction is

@@ -124,8 +124,8 @@ func TestRefusedUnsubscribe(t *testing.T) {
 		p := open(t, address, "a")
 		p.join(0, "audit", wire.DurableUnsettled)
 		p.credit(0, 0, 1, false)
-		bc := must[broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
-		if err := bc.Send(&message.Message{Destination: message.Destination{Kind: message.Topic, Name: "prices"}, Format: message.Text, Body: []byte("1"), Persistent: true}, nil, nil); err != nil {
+		bc := must[broker.FullConn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
+		if err := bc.Send(broker.Producer{}, &message.Message{Destination: message.Destination{Kind: message.Topic, Name: "prices"}, Format: message.Text, Body: []byte("1"), Persistent: true}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		p.transfer()
@@ -145,7 +145,7 @@ func TestRefusedUnsubscribe(t *testing.T) {
 // trickle sends the numbers 0 to all-1 to queue q and keeps the queue nearly empty. It stays at
 // most ahead messages ahead of the reader of the returned channel.
 func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
-	bc := must[broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
+	bc := must[broker.FullConn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
 	sent := make(chan int, ahead)
 	var sending sync.WaitGroup
 	sending.Go(func() {
@@ -156,7 +156,7 @@ func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
 				return
 			}
 			m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Format: message.Text, Body: []byte(strconv.Itoa(i))}
-			if err := bc.Send(m, nil, nil); err != nil {
+			if err := bc.Send(broker.Producer{}, m, nil, nil); err != nil {
 				t.Error(err)
 				return
 			}

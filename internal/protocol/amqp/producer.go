@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/amqp/mapping"
@@ -24,7 +23,7 @@ type producer struct {
 	name         string              // link name, up to maxKeptText
 	dest         message.Destination // zero if each message names its destination
 	temp         message.Destination // temporary destination that is deleted with the link, or zero
-	conn         broker.Conn         // the link's own request queue in the broker
+	conn         brokerConn          // the link's own request queue in the broker
 	line         duplex.Line
 	process      func(*incoming) // handles each complete message
 
@@ -116,7 +115,7 @@ func (s *session) attachProducer(a *wire.Attach) {
 	b.Target = target
 	c.mu.Lock()
 	c.mu.producers++
-	p.id = c.bc.ID() + ":1:" + strconv.Itoa(c.mu.producers)
+	p.id = c.bc.Info().ID + ":1:" + strconv.Itoa(c.mu.producers)
 	p.attaching = true
 	p.pending++ // a Detach must wait for the reply to the Attach
 	c.mu.Unlock()
@@ -194,8 +193,8 @@ func (p *producer) flow(f *wire.Flow) {
 	}
 }
 
-func (p *producer) localHandle() uint32     { return p.handle }
-func (p *producer) brokerConn() broker.Conn { return p.conn }
+func (p *producer) localHandle() uint32      { return p.handle }
+func (p *producer) requestQueue() brokerConn { return p.conn }
 
 func (p *producer) detach(_ bool, done func(error)) {
 	c := p.s.c
@@ -360,7 +359,7 @@ func (p *producer) send(in *incoming) {
 	if err == nil {
 		from := p.dedupIdentity(m.JMSMessageID())
 		from.NoReply = in.settled
-		err = p.conn.SendFrom(from, m, in.tx.brokerTx(), done)
+		err = p.conn.Send(from, m, in.tx.brokerTx(), done)
 	}
 	if err != nil {
 		in.tx.markRollbackOnly(err)

@@ -4,7 +4,6 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 )
 
@@ -50,7 +49,7 @@ type link interface {
 	// localHandle returns the broker's handle for the link.
 	localHandle() uint32
 	// brokerConn returns the link's request queue in the broker.
-	brokerConn() broker.Conn
+	requestQueue() brokerConn
 	// detach ends the link. closed is true if the link is closed permanently. done is called when
 	// the earlier work of the link is complete. refused is the reason why a closed link's subscription remains.
 	detach(closed bool, done func(refused error))

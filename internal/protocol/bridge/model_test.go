@@ -64,7 +64,7 @@ type model struct {
 	virtual    string   // the pattern of a composite topic at the target
 	linked     bool
 	restricted bool // the permissions can change
-	sender     broker.Conn
+	sender     broker.FullConn
 	sent       []string // the topic of each message
 	readers    []*reader
 	dead       *reader
@@ -78,7 +78,7 @@ type reader struct {
 	at       *testBroker
 	patterns []string
 	spec     broker.Spec
-	conn     broker.Conn     // nil while offline
+	conn     broker.FullConn // nil while offline
 	served   map[string]bool // the topics whose new messages it is owed
 	owed     []int
 	cutOff   []string     // the topics whose backlog may be dead-lettered
@@ -338,7 +338,7 @@ func (m *model) disconnect(r *reader) {
 func (m *model) publish() {
 	for _, topic := range modelTopics {
 		n, done := len(m.sent), make(chan error, 1)
-		m.must(m.sender.Send(&message.Message{ID: fmt.Sprint("ID:model-1:1:1:", n+1), Destination: topics(topic)[0], Persistent: true, CorrelationID: fmt.Sprint(n)}, nil, func(err error) { done <- err }))
+		m.must(m.sender.Send(broker.Producer{}, &message.Message{ID: fmt.Sprint("ID:model-1:1:1:", n+1), Destination: topics(topic)[0], Persistent: true, CorrelationID: fmt.Sprint(n)}, nil, func(err error) { done <- err }))
 		m.must(<-done)
 		m.sent = append(m.sent, topic)
 		for _, r := range m.readers {

@@ -47,8 +47,8 @@ type connection struct {
 	expiry        uint32 // session expiry interval in seconds; MaxUint32 means never; an MQTT 5 DISCONNECT may change it
 	maxPacketSize int    // the client's Maximum Packet Size; 0 means no limit
 	strategy      strategy
-	bc            broker.Conn // nil before the login
-	userID        string      // JMSXUserID of the client's messages
+	bc            brokerConn // nil before the login
+	userID        string     // JMSXUserID of the client's messages
 
 	changing     chan struct{} // holds a token while subscriptions change or the session ends
 	detached     chan struct{} // closed by detachSession
@@ -79,6 +79,19 @@ type connection struct {
 		referred         bool                // see revokeWill
 	}
 	out writer
+}
+
+// A brokerConn is the part of a connection to the broker that MQTT needs.
+type brokerConn interface {
+	broker.Conn
+	broker.ConnChecks
+	broker.ConnDestinations
+	broker.ConnDurables
+	broker.ConnNotes
+	broker.ConnRefusals
+	broker.ConnRetained
+	broker.ConnStoredSession
+	broker.ConnWill
 }
 
 func newConnection(ctx context.Context, conn net.Conn, b broker.Broker, o Options) *connection {

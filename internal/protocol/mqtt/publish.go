@@ -105,7 +105,7 @@ func (c *connection) published(m *message.Message) bool {
 func (c *connection) send(p *wire.Publish, done func(error)) error {
 	m := c.message(p)
 	if p.QoS < 2 {
-		return c.bc.SendFrom(broker.Producer{NoReply: p.QoS == 0}, m, nil, done)
+		return c.bc.Send(broker.Producer{NoReply: p.QoS == 0}, m, nil, done)
 	}
 	note := receivedNoteFor(p)
 	old := c.received[p.ID]
@@ -124,7 +124,7 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 	}
 	c.received[p.ID] = note
 	if !c.stored() {
-		return c.bc.Send(m, nil, done)
+		return c.bc.Send(broker.Producer{}, m, nil, done)
 	}
 	if old != "" && old != note {
 		c.bc.Forget(c.clientID, []string{old}, nil)

@@ -312,12 +312,12 @@ func TestReplacementKeepsConcurrentMessages(t *testing.T) {
 			sender, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 			check(err)
 			m := &message.Message{ID: "ID:a:1:1:1", Destination: topic, Persistent: true, Format: message.Bytes, Body: []byte("1")}
-			route := func() { check(sender.Send(m, nil, nil)) }
+			route := func() { check(sender.Send(broker.Producer{}, m, nil, nil)) }
 			switch kind {
 			case "transacted":
 				tx, err := sender.Begin()
 				check(err)
-				check(sender.Send(m, tx, nil))
+				check(sender.Send(broker.Producer{}, m, tx, nil))
 				route = func() { tx.Commit(check) }
 			case "scheduled":
 				m.Properties = []message.Property{{Name: "AMQ_SCHEDULED_DELAY", Value: int64(500)}}
@@ -379,7 +379,7 @@ func TestCommitAfterReplacementSurvivesFailover(t *testing.T) {
 		check(err)
 		tx, err := sender.Begin()
 		check(err)
-		check(sender.Send(&message.Message{ID: "ID:a:1:1:1", Destination: topicNamed("t"), Persistent: true, Format: message.Bytes, Body: []byte("1")}, tx, nil))
+		check(sender.Send(broker.Producer{}, &message.Message{ID: "ID:a:1:1:1", Destination: topicNamed("t"), Persistent: true, Format: message.Bytes, Body: []byte("1")}, tx, nil))
 		device.subscribe(1, "t")
 		device.disconnect()
 		tx.Commit(check)

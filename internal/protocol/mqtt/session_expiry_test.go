@@ -308,7 +308,7 @@ func TestMoveNeedsALastingSubscription(t *testing.T) {
 				}
 				sender, err := n.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 				if err == nil {
-					err = sender.Send(&message.Message{ID: "ID:a:1:1:1", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Format: message.Bytes}, nil, nil)
+					err = sender.Send(broker.Producer{}, &message.Message{ID: "ID:a:1:1:1", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Format: message.Bytes}, nil, nil)
 				}
 				if err != nil {
 					t.Fatal(err)

@@ -214,7 +214,7 @@ func TestWillHasCurrentPermissions(t *testing.T) {
 func TestSessionOwnerOnOtherProtocols(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		g := serveGuarded(t, Options{})
-		connect := func(user string) (broker.Conn, error) {
+		connect := func(user string) (broker.FullConn, error) {
 			return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, solo.Idle{})
 		}
 		g.visit("ann", 60, 1, "sales/#")

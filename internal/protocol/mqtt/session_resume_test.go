@@ -26,7 +26,7 @@ func withPriorities(t *testing.T, test func(c *cluster, send func(i int, priorit
 		}
 		send := func(i int, priority uint8) {
 			m := &message.Message{ID: fmt.Sprint("ID:a:1:1:", i+1), Destination: topicNamed("t"), Priority: priority, Persistent: true, Format: message.Bytes, Body: fmt.Append(nil, i)}
-			if err := sender.Send(m, nil, nil); err != nil {
+			if err := sender.Send(broker.Producer{}, m, nil, nil); err != nil {
 				c.t.Fatal(err)
 			}
 		}

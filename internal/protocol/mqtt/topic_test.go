@@ -25,7 +25,7 @@ func TestReservedTopicInAListHidesNoOther(t *testing.T) {
 			device.subscribe(1, filter)
 			sender, err := n.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 			if err == nil {
-				err = sender.Send(&message.Message{ID: "ID:a:1:1:1", Destination: message.Topics("VirtualTopic.$a,VirtualTopic.b"), Persistent: true, Format: message.Bytes, Body: []byte("m")}, nil, nil)
+				err = sender.Send(broker.Producer{}, &message.Message{ID: "ID:a:1:1:1", Destination: message.Topics("VirtualTopic.$a,VirtualTopic.b"), Persistent: true, Format: message.Bytes, Body: []byte("m")}, nil, nil)
 			}
 			if err != nil {
 				t.Fatal(err)

@@ -17,7 +17,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		own, other := net.Pipe()
 		defer other.Close()
 		c := newConnection(t.Context(), own, nil, Options{}.withDefaults())
-		c.bc = struct{ broker.Conn }{} // pretend that the client has logged in
+		c.bc = struct{ broker.FullConn }{} // pretend that the client has logged in
 		var requests atomic.Int64
 		c.Work.Go(func() {
 			for c.route(&wire.Ping{Kind: wire.TypePingreq}) {

@@ -166,7 +166,7 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 				name = message.Topics(name).Name
 			}
 			// The ids must differ: ActiveMQ ignores a second consumer with the same id.
-			id := &wire.ConsumerID{ConnectionID: "OFFLINE-" + c.bc.ID(), SessionID: 1, Value: int64(len(list))}
+			id := &wire.ConsumerID{ConnectionID: "OFFLINE-" + c.bc.Info().ID, SessionID: 1, Value: int64(len(list))}
 			list = append(list, &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
 				ClientID: s.Client, SubscriptionName: s.Name, BlankSubscription: s.Name == "", Selector: broker.PortableSelector(s.Selector), NoLocal: s.NoLocal})
 		}

@@ -32,7 +32,7 @@ type connection struct {
 
 	// Set by the negotiation and the login, constant until the next login.
 	agreed            wire.Options
-	bc                broker.Conn // nil before the login
+	bc                brokerConn // nil before the login
 	id                wire.ConnectionID
 	clientID          string
 	user              string // JMSXUserID of the client's messages
@@ -87,6 +87,22 @@ type connection struct {
 	}
 	out            writer
 	unwrittenLists chan struct{} // has a token for each queued list of durable subscriptions
+}
+
+// A brokerConn is the part of a connection to the broker that OpenWire needs.
+type brokerConn interface {
+	broker.Conn
+	broker.ConnBridge
+	broker.ConnChecks
+	broker.ConnDestinations
+	broker.ConnJMS
+	broker.ConnMigration
+	broker.ConnMultiplex
+	broker.ConnNotes
+	broker.ConnProducers
+	broker.ConnTemp
+	broker.ConnTx
+	broker.ConnXA
 }
 
 func newConnection(conn net.Conn, b broker.Broker, o Options) *connection {

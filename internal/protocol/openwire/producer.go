@@ -127,7 +127,7 @@ func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.M
 	from.NoReply = !w.ResponseRequired
 	*w = wire.Message{MessageID: w.MessageID, TransactionID: w.TransactionID} // a blocked send counts only m
 	if target == nil {
-		return l.conn.SendFrom(from, m, tx, done)
+		return l.conn.Send(from, m, tx, done)
 	}
 	if k := c.consumer(target); k != nil {
 		k.calls.Lock()

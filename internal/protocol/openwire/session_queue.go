@@ -15,8 +15,8 @@ import (
 // Commands without a session use a separate, main queue.
 type sessionQueue struct {
 	duplex.Line
-	conn   broker.Conn // nil before the login
-	number int64       // of the session
+	conn   brokerConn // nil before the login
+	number int64      // of the session
 	txs    map[wire.LocalTransactionID]broker.Tx
 
 	dropped map[wire.XATransactionID]bool        // see dropWork; true if the work includes a new acknowledgement
@@ -26,7 +26,7 @@ type sessionQueue struct {
 	lostSend atomic.Bool // a planned disconnect has ignored a send that no failover transport repeats
 }
 
-func newSessionQueue(conn broker.Conn) *sessionQueue {
+func newSessionQueue(conn brokerConn) *sessionQueue {
 	return &sessionQueue{conn: conn, txs: make(map[wire.LocalTransactionID]broker.Tx)}
 }
 

@@ -259,7 +259,7 @@ func TestAckOfPaddedMessageID(t *testing.T) {
 			}
 			defer sender.Close()
 			for _, id := range []string{"ID:7  ", "a\nb", "a\rb", "a\x00b\x00", "\n"} {
-				if err := sender.Send(&message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: "q"}}, nil, nil); err != nil {
+				if err := sender.Send(broker.Producer{}, &message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: "q"}}, nil, nil); err != nil {
 					t.Fatal(err)
 				}
 				c.send("ACK\nreceipt:r\nmessage-id:" + strings.ReplaceAll(c.want("MESSAGE").Value("message-id"), "\n", `\n`) + "\n\n^@")

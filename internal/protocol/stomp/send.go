@@ -33,7 +33,7 @@ func (s *session) send(f *frame.Frame) error {
 			err = checkIsMap(m)
 		}
 		if err == nil {
-			err = s.bc.SendFrom(p, m, t.brokerTx(), s.doneFunc(r))
+			err = s.bc.Send(p, m, t.brokerTx(), s.doneFunc(r))
 		}
 	})
 	if err != nil {

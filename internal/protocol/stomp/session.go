@@ -36,7 +36,7 @@ type session struct {
 	version   frame.Version
 	clientID  string
 	user      string
-	bc        broker.Conn
+	bc        brokerConn
 	done      func(error) // handleResult, bound once to avoid allocations
 	ackDone   func(error) // handleAckResult, bound once to avoid allocations
 	connected bool
@@ -64,6 +64,16 @@ type session struct {
 		replies   []*reply                       // pending replies, in frame order
 	}
 	out writer
+}
+
+// A brokerConn is the part of a connection to the broker that STOMP needs.
+type brokerConn interface {
+	broker.Conn
+	broker.ConnChecks
+	broker.ConnDestinations
+	broker.ConnDurables
+	broker.ConnTemp
+	broker.ConnTx
 }
 
 func newSession(conn net.Conn, b broker.Broker, o Options) *session {

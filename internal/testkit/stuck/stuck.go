@@ -101,7 +101,7 @@ func (q *Queue) log(fill func(*store.Batch)) {
 
 // A Client collects its deliveries in Got. It closes its connection when the broker asks it to.
 type Client struct {
-	Conn broker.Conn
+	Conn broker.FullConn
 	Got  chan *broker.Delivery
 }
 
