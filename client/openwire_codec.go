@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -173,7 +174,7 @@ func (c *openwireCodec) read() (incoming, error) {
 	case *wire.ExceptionResponse:
 		// Once ActiveMQ disagrees with the count of a cumulative acknowledgement, it refuses the later ones too.
 		refused := refusal(d.Exception)
-		return incoming{receipt: receipt(d.CorrelationID), refused: refused, last: strings.HasPrefix(refused.Message, "Unmatched acknowledge")}, nil
+		return incoming{receipt: receipt(d.CorrelationID), refused: refused, last: strings.HasPrefix(refused.Message, wording.UnmatchedAck)}, nil
 	case *wire.ConnectionError:
 		// The error names no request, so the outcome of every pending request is unknown.
 		return incoming{}, connectionError{refusal(d.Exception)}

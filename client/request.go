@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/wording"
 )
 
 // ErrNoReplyTo is returned by [Delivery.Reply] for a message that is no request.
@@ -238,6 +240,6 @@ func (d *Delivery) Reply(ctx context.Context, m *Message) error {
 
 // lacksDestination reports whether the broker has refused a destination as invalid or deleted. The last text is ActiveMQ's.
 func (e *ServerError) lacksDestination() bool {
-	return e.Message == "Invalid destination." || strings.HasSuffix(e.Detail, ".InvalidDestinationException)") ||
-		strings.HasPrefix(e.Message, "The destination temp-") && strings.HasSuffix(e.Message, " does not exist.")
+	return e.Message == wording.InvalidDestination || strings.HasSuffix(e.Detail, ".InvalidDestinationException)") ||
+		strings.HasPrefix(e.Message, wording.MissingTempPrefix) && strings.HasSuffix(e.Message, wording.MissingTempSuffix)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
@@ -212,7 +213,7 @@ func (c *stompCodec) read() (incoming, error) {
 		r, refused := parseReceipt(f.Value("receipt-id")), serverError(f)
 		harmless := reportsRepeatedAck(f) || r != 0 && refused.lacksDestination() // such as a reply to a requester that has left
 		last := !harmless
-		if last && c.quorate && f.Value("message") != "Malformed frame." {
+		if last && c.quorate && f.Value("message") != wording.MalformedFrame {
 			c.conn.otherCause.Store(true)
 		}
 		return incoming{receipt: r, refused: refused, last: last}, nil
@@ -224,5 +225,5 @@ func (c *stompCodec) read() (incoming, error) {
 // usable. The error is no confirmation, because the first acknowledgement may not be stored yet.
 func reportsRepeatedAck(f *frame.Frame) bool {
 	text := f.Value("message")
-	return strings.HasPrefix(text, "Unexpected ") && strings.HasSuffix(text, "]: it was acknowledged.")
+	return strings.HasPrefix(text, wording.UnexpectedAck) && strings.HasSuffix(text, wording.RepeatedAck)
 }

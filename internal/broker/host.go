@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -36,13 +37,13 @@ type Host struct {
 // CheckSize returns an error if the body or the header of a message is too large.
 func (h *Host) CheckSize(m *message.Message) error {
 	if max := h.MessageSize; len(m.Body) > max {
-		return Errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
+		return Errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and "+wording.MessageLimit+" is %d", len(m.Body), max)
 	}
 	// A header that fits the store may use four times the limit, which is enough for the shortest named properties.
 	if n, max := m.Size()-len(m.Body), int(h.Budget.Of(limits.HeaderMemory))/limits.HeaderGrowth; n > 4*max || n > max && len(m.AppendHeader(nil)) > store.MaxHeader {
 		// Bridges recognize the store's wording as a permanent refusal.
-		return Errorf(KindResourceLimit, "send", "%v: message header is %d bytes in memory, the limit is %d: "+
-			"move properties into the body, or raise broker.memory", store.ErrTooLarge, n, max)
+		return Errorf(KindResourceLimit, "send", wording.HeaderTooLarge+"%d bytes in memory, the limit is %d: "+
+			"move properties into the body, or raise broker.memory", n, max)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -94,4 +95,4 @@ var (
 )
 
 // ErrTorn means that an XA branch is rollback-only, because part of its work was lost.
-var ErrTorn = errors.New("part of the XA branch was lost when a connection closed")
+var ErrTorn = errors.New(wording.TornBranch + " when a connection closed")

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -83,8 +83,7 @@ func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 func (m *mover) retrySmaller(move func() error) error {
 	for {
 		err := move()
-		refusal, refused := errors.AsType[*peer.Refused](err)
-		if !refused || !strings.Contains(refusal.Message, sizeLimitText+"transaction") || m.lastBatch < 2 || m.batchLimit == 1 || m.connectionLost() {
+		if !refusedWith(err, wording.TransactionLimit) || m.lastBatch < 2 || m.batchLimit == 1 || m.connectionLost() {
 			return err
 		}
 		m.batchLimit = max(cmp.Or(m.batchLimit, batchBytes)/16, 1)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/session"
@@ -191,24 +190,6 @@ func (m *mover) owedRuns(ctx context.Context, j content.Job, now time.Time) (run
 		run = content.Job{Next: j.Next + offset, Period: j.Period, Repeat: j.Repeat}
 	}
 	return append(runs, run), nil
-}
-
-// Parts of the broker's error messages. OpenWire has one exception class for all limits, so only the text distinguishes them.
-const (
-	sizeLimitText  = "the limit for one " // followed by "message" or "transaction"
-	storeLimitText = "too large: "        // store.ErrTooLarge, for example for a header
-	storeFullText  = "Persistent store is Full"
-)
-
-// tooLarge reports whether a transaction, a message, a header or a frame exceeds the broker's size limit.
-func tooLarge(r *peer.Refused) bool {
-	return strings.Contains(r.Message, sizeLimitText) || strings.Contains(r.Message, storeLimitText) || strings.Contains(r.Message, errTooLong.Error())
-}
-
-// storeFull reports whether the broker has refused a message because its store is full.
-func storeFull(err error) bool {
-	r, refused := errors.AsType[*peer.Refused](err)
-	return refused && strings.Contains(r.Message, storeFullText)
 }
 
 // refuse records in s.result that an independent message cannot be imported. Only the first such

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
@@ -29,7 +30,7 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 		return im.countBranch(b, keys, r)
 	}
 	prepared, err := im.prepareOnce(ctx, b, keys, r.Place)
-	if why, refused := errors.AsType[*peer.Refused](err); refused && strings.Contains(why.Message, tornText) {
+	if refusedWith(err, wording.TornBranch) {
 		im.ledger.beginPlace()
 		prepared, err = im.prepareOnce(ctx, b, keys, r.Place)
 	}
@@ -79,9 +80,6 @@ func (im *importer) countAcks(b *content.Branch) error {
 	}
 	return nil
 }
-
-// tornText is in the refusal of a branch that a change of master has interrupted.
-const tornText = "part of the XA branch was lost"
 
 // branchKeys returns the ledger keys of an XA branch; there is always at least one. The keys are
 // computed from the branch's messages as well as its id, because branches in different stores can

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker/session"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
@@ -86,7 +87,7 @@ func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all [
 		if err != nil {
 			return nil, err
 		}
-		_, next, _ := strings.Cut(answer, "the next member is ")
+		_, next, _ := strings.Cut(answer, wording.NextMember)
 		if _, err := fmt.Sscanf(next, "%q", &member); err != nil {
 			return nil, &peer.Refused{Message: fmt.Sprintf("%s does not list the members of an MQTT shared subscription (%s): upgrade that broker, and run this again", conn, answer)}
 		}
@@ -103,7 +104,7 @@ func (conn *connection) keep(ctx context.Context, client, name string) error {
 		return nil
 	}
 	answer, err := conn.query(ctx, "keep %+q %+q", client, name)
-	if _, why, refused := strings.Cut(answer, "cannot keep its recipient: "); refused && err == nil {
+	if _, why, refused := strings.Cut(answer, wording.RecipientNotKept); refused && err == nil {
 		return &peer.Refused{Message: "at the new broker: " + why}
 	}
 	return err
@@ -153,7 +154,7 @@ func (m *mover) reportExchanges(ctx context.Context) error {
 		}
 		asked[owner] = true
 		answer, err := m.from.query(ctx, "exchanges %+q %+q", client, name)
-		switch _, n, known := strings.Cut(answer, "unfinished deliveries: "); {
+		switch _, n, known := strings.Cut(answer, wording.UnfinishedDeliveries); {
 		case err != nil:
 			return m.recordRefusal(place, err)
 		case !known:

@@ -512,18 +512,6 @@ func (conn *connection) sendJobRequest(ctx context.Context, action string, j *jo
 	return conn.sendSchedulerRequest(ctx, request...)
 }
 
-// isChangeRefusal reports whether Quorate has refused sendJobRequest because the staged job is outdated.
-func isChangeRefusal(err error) bool {
-	refused, ok := errors.AsType[*peer.Refused](err)
-	return ok && strings.Contains(refused.Message, "has changed since it was listed")
-}
-
-// isBinRefusal reports whether Quorate has left a job unchanged because its bin cannot keep the job.
-func isBinRefusal(err error) bool {
-	refused, ok := errors.AsType[*peer.Refused](err)
-	return ok && (strings.Contains(refused.Message, "the bin cannot keep") || strings.Contains(refused.Message, "too long for the bin"))
-}
-
 // warnOfTaken warns that a job may behave differently, and reports whether the old broker has a copy.
 func (m *mover) warnOfTaken(j *job) {
 	if j.cron != "" && !m.to.isQuorate() {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
@@ -28,7 +29,7 @@ type cronQuery struct {
 	after int64
 }
 
-var cronAnswer = regexp.MustCompile(`the next cron time is (\d+)`)
+var cronAnswer = regexp.MustCompile(wording.NextCronTime + `(\d+)`)
 
 // nextCron returns the first time of a cron entry after a given time, in the new broker's time zone. Only Quorate
 // reports it. For ActiveMQ, the zone of the old broker or else of this command counts, with a warning.

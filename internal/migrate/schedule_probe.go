@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -65,7 +66,7 @@ func (conn *connection) tryRepeat(ctx context.Context, to *wire.Destination, job
 	if !ok {
 		return err
 	}
-	if strings.Contains(strings.ToLower(refused.Message), "repeat") {
+	if strings.Contains(strings.ToLower(refused.Message), wording.Repeat) {
 		return &peer.Refused{Message: fmt.Sprintf("scheduled message %s has %d repetitions: raise the new broker's maxSchedulerRepeatAllowed, or delete that job at the old broker, and run this again", id, most)}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -51,11 +52,11 @@ func (m *mover) askReach(ctx context.Context, conn *connection, to *wire.Destina
 	}
 	for text := []byte(nil); json.Unmarshal(text, &answer) != nil; {
 		refusal, err := m.askScheduler(ctx, conn, wire.Property{Name: propReachOf, Value: destinationURI(to)}, wire.Property{Name: propReachOffset, Value: int64(len(text))})
-		if _, why, refused := strings.Cut(refusal, "the reach is unknown: "); refused {
+		if _, why, refused := strings.Cut(refusal, wording.ReachUnknown); refused {
 			r.problem = fmt.Sprintf("%s does not report its routing rules: fix the cause, and run this again (%s)", conn, why)
 			return err
 		}
-		_, page, answered := strings.Cut(refusal, "the reach continues with ")
+		_, page, answered := strings.Cut(refusal, wording.ReachPage)
 		if err != nil || !answered {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
@@ -67,12 +68,6 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	r.batchLimit, w.resent = m.batchLimit, m.bridged
 	err = m.drain(ctx, s, r, w)
 	return errors.Join(err, r.close(ctx), w.close(ctx))
-}
-
-// isEnding reports whether the new broker has refused a subscription because it is about to delete it.
-func isEnding(err error) bool {
-	r, refused := errors.AsType[*peer.Refused](err)
-	return refused && strings.Contains(r.Message, "is not durable or has expired")
 }
 
 // hasMoved reports whether a subscription has nothing left to move, and must not be opened at the new broker because its
@@ -325,7 +320,7 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 	sent.ids += checksumLine(fresh)
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {
-			if strings.Contains(err.Error(), "does not match the consumer") { // ActiveMQ keeps a virtual topic that the subscriber has left
+			if refusedWith(err, wording.OtherSubscription) { // ActiveMQ keeps a virtual topic that the subscriber has left
 				err = fmt.Errorf("%w: let its application consume its messages at the old broker, stop the application, and run this again", err)
 			}
 			return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/cluster/replica"
 )
 
@@ -70,7 +71,7 @@ func (r *preferenceRule) decide(st *replica.Status, serving bool, now time.Durat
 		if !p.Up || p.Preference != replica.Preferred {
 			continue
 		}
-		if strings.HasPrefix(p.WhyUnfit, "slow disk") {
+		if strings.HasPrefix(p.WhyUnfit, wording.SlowDisk) {
 			// The node has just handed over. Its flush time as a slave would not show occasional stalls.
 			r.notBefore = max(r.notBefore, now+r.interval())
 		}

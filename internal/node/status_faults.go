@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 )
@@ -66,7 +67,7 @@ func refusedLink(st *replica.Status) string {
 
 // isSpare reports whether the master's refusal keeps this node as a spare, which needs no operator.
 func isSpare(refusal string) bool {
-	return strings.Contains(refusal, "the node will replace any member")
+	return strings.Contains(refusal, wording.Spare)
 }
 
 // clientsConnectTo returns the URLs of this node's ports if they accept clients, and otherwise those

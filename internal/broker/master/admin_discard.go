@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/session"
@@ -232,7 +233,7 @@ func (rb *recycleBin) discardVia(ctx context.Context, op string, v volume, copie
 		if toBin = err == nil; !toBin && review.owner {
 			rb.master.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
 		} else if !toBin && !review.Force {
-			return broker.Errorf(broker.KindResourceLimit, op, "nothing was changed, because the bin cannot keep the %d messages: %v%s", v.messages, err, review.forceHint("destroys them"))
+			return broker.Errorf(broker.KindResourceLimit, op, "nothing was changed, because "+wording.BinRefuses+" the %d messages: %v%s", v.messages, err, review.forceHint("destroys them"))
 		}
 	}
 	if err := review.proceed(v.messages, !toBin); err != nil {
@@ -270,9 +271,9 @@ func (rb *recycleBin) discardAll(ctx context.Context, op string, x exit, propose
 	switch hasBin := ms.cfg.Bin.Keep > 0; {
 	case review.mayDestroy():
 	case prepared > 0 && (hasBin || !review.client):
-		return broker.Errorf(broker.KindInUse, op, "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
+		return broker.Errorf(broker.KindInUse, op, "a prepared XA transaction sends messages to the subscription, which "+wording.BinRefuses+": end the transaction first%s", review.forceHint("destroys them"))
 	case held > 0 && hasBin:
-		return broker.Errorf(broker.KindInUse, op, "%s has non-persistent messages in an open transaction, which the bin cannot keep: end the transaction first%s", box.dest, review.forceHint("destroys them"))
+		return broker.Errorf(broker.KindInUse, op, "%s has non-persistent messages in an open transaction, which "+wording.BinRefuses+": end the transaction first%s", box.dest, review.forceHint("destroys them"))
 	}
 	defer review.destroys(prepared, held)
 	if box.shard.runAndWait(ms.ctx, func() {}) != nil { // the shard counts the confirmed non-persistent messages

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -42,7 +43,7 @@ func binJob(ctx context.Context, op string, b *store.Batch, j *store.Job, bin st
 	}
 	if header == nil || len(header) > store.MaxHeader {
 		if !ReviewOf(ctx).mayDestroy() {
-			return broker.Errorf(broker.KindResourceLimit, op, "the header of %s is damaged or too long for the bin: --force destroys the job", jobName(j.ID))
+			return broker.Errorf(broker.KindResourceLimit, op, "the header of %s is damaged or "+wording.TooLongForBin+": --force destroys the job", jobName(j.ID))
 		}
 		b.Unschedule(j.ID)
 		return nil

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/wording"
 )
 
 // FreeSpace is the free disk space that senders may use, in bytes. The remaining space is reserved for
@@ -322,7 +324,7 @@ func (u *usage) blocks(s *outgoing, size int64) bool {
 }
 
 func (u *usage) storeLimit() *limit {
-	return u.store.limit(&limit{name: "store", title: "Persistent store", full: "Persistent store is Full", max: u.master.cfg.Limits.Store, holders: storeHolders})
+	return u.store.limit(&limit{name: "store", title: "Persistent store", full: wording.StoreFull, max: u.master.cfg.Limits.Store, holders: storeHolders})
 }
 
 func (u *usage) tempLimit() *limit {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -108,7 +109,7 @@ func (s *outgoing) recordTopics(op string) error {
 	}
 	if s.stored > 0 && s.msg.Blank&message.ReachedKnown != 0 && s.msg.Size()-len(s.msg.Body) > store.MaxHeader/2 {
 		if n := storedSize(s.msg, 0); n > store.MaxHeader { // bridges recognize the store's wording as a permanent refusal
-			return broker.Errorf(broker.KindResourceLimit, op, "%v: message header is %d bytes with the names of its topics, the limit is %d", store.ErrTooLarge, n, store.MaxHeader)
+			return broker.Errorf(broker.KindResourceLimit, op, wording.HeaderTooLarge+"%d bytes with the names of its topics, the limit is %d", n, store.MaxHeader)
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/broker/session"
@@ -166,18 +167,18 @@ func (s *scheduler) planOf(m *message.Message, from *localConn) (*schedule.Plan,
 			asked = true
 		}
 		if err != nil {
-			return nil, broker.Errorf(broker.KindInvalidArgument, "send", "property %s: %v%s%s", p.Name, err, s.cronAnswer(m), from.reachAnswer(m))
+			return nil, broker.Errorf(broker.KindInvalidArgument, wording.Send, wording.Property+"%s: %v%s%s", p.Name, err, s.cronAnswer(m), from.reachAnswer(m))
 		}
 	}
 	if !asked || s.master.cfg.NoScheduler {
 		return nil, nil
 	}
 	if max := s.master.cfg.MaxRepeat; max > 0 && q.Repeat > max {
-		return nil, broker.Errorf(broker.KindInvalidArgument, "send", "property %s is %d, and the limit is %d (maxSchedulerRepeatAllowed)", propRepeat, q.Repeat, max)
+		return nil, broker.Errorf(broker.KindInvalidArgument, wording.Send, wording.Property+"%s is %d, and the limit is %d (maxSchedulerRepeatAllowed)", propRepeat, q.Repeat, max)
 	}
 	plan, err := schedule.New(q)
 	if err != nil {
-		return nil, broker.Errorf(broker.KindInvalidArgument, "send", "properties %s…: %v", broker.PropScheduled, err)
+		return nil, broker.Errorf(broker.KindInvalidArgument, wording.Send, wording.Properties+"%s…: %v", broker.PropScheduled, err)
 	}
 	return plan, nil
 }

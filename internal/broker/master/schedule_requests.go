@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
@@ -209,7 +210,7 @@ func (s *scheduler) cronAnswer(m *message.Message) string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("; the next cron time is %d", plan.First(after, s.master.cfg.Now().Location()))
+	return fmt.Sprintf("; "+wording.NextCronTime+"%d", plan.First(after, s.master.cfg.Now().Location()))
 }
 
 // propReachOf asks, like propCronAfter, for the reach of a destination such as queue://a. OpenWire shortens a long
@@ -236,17 +237,14 @@ func (c *localConn) reachAnswer(m *message.Message) string {
 		all, err = c.master.rules().reachOf(d)
 	}
 	if err != nil {
-		return "; the reach is unknown: " + err.Error()
+		return "; " + wording.ReachUnknown + err.Error()
 	}
 	text, _ := json.Marshal(all) // strings cannot fail
 	v, _ := m.Property(propReachOffset)
 	offset, _ := v.(int64)
 	rest := text[min(max(offset, 0), int64(len(text))):]
-	return fmt.Sprintf("; the reach continues with %x", rest[:min(len(rest), reachPage)])
+	return fmt.Sprintf("; "+wording.ReachPage+"%x", rest[:min(len(rest), reachPage)])
 }
-
-// jobChanged is the error text by which a migration recognizes that its copy of a job is outdated.
-const jobChanged = "has changed since it was listed"
 
 // listedDue returns the due time that the request of a migration expects, or 0.
 func listedDue(request *message.Message) int64 {
@@ -258,7 +256,7 @@ func listedDue(request *message.Message) int64 {
 // checkDue returns an error unless due is 0 or the job's due time, which every delivery changes.
 func checkDue(op string, j *store.Job, due int64) error {
 	if due != 0 && due != j.Due {
-		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", jobName(j.ID), jobChanged)
+		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", jobName(j.ID), wording.JobChanged)
 	}
 	return nil
 }
@@ -272,7 +270,7 @@ func (c *localConn) checkListedJob(name string, due int64) error {
 	}
 	j, err := c.master.cfg.Store.Job(n)
 	if errors.Is(err, store.ErrNoJob) {
-		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", broker.Clip(name), jobChanged)
+		return broker.Errorf(broker.KindInvalidArgument, op, "%s %s", broker.Clip(name), wording.JobChanged)
 	} else if err != nil {
 		return jobError(op, name, err)
 	}
@@ -284,7 +282,7 @@ func (c *localConn) checkListedJob(name string, due int64) error {
 func (c *localConn) removeMovedJob(name string, n store.JobID, due int64) error {
 	if c.master.cfg.Bin.Keep > 0 {
 		if err := c.auth().mayMigrate(); err != nil {
-			return broker.Errorf(broker.KindSecurity, "remove job", "nothing was changed, because the bin cannot keep the job: %v", err)
+			return broker.Errorf(broker.KindSecurity, "remove job", "nothing was changed, because "+wording.BinRefuses+" the job: %v", err)
 		}
 	}
 	if err := c.master.scheduler.discardJob(c.reviewed(false), name, n, due); broker.KindOf(err) != broker.KindNotFound {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -17,7 +18,7 @@ func (c *localConn) SendTo(sub broker.Subscription, m *message.Message, failed u
 	case !c.is(to.conn) || box == nil:
 		return broker.Errorf(broker.KindInvalidDestination, "send", "%s is not a single queue or a durable subscription of this connection", to.spec.Destination)
 	case !box.matchesImport(m):
-		return broker.Errorf(broker.KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
+		return broker.Errorf(broker.KindInvalidDestination, "send", "a message to %s "+wording.OtherSubscription+" of %s", m.Destination, to.spec.Destination)
 	}
 	if err := c.keepForBatch(box, tx); err != nil {
 		return err

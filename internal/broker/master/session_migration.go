@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
@@ -60,7 +61,7 @@ func (c *localConn) keepTarget(op string, t migrationTarget) error {
 	if !ending {
 		return nil
 	}
-	return broker.Errorf(broker.KindInUse, op, "the subscription %q is not durable or has expired, so it would be deleted with its messages: "+
+	return broker.Errorf(broker.KindInUse, op, "the subscription %q "+wording.SubscriptionEnds+", so it would be deleted with its messages: "+
 		"consume them at their source, or let its client subscribe here first", broker.Clip(name))
 }
 
@@ -177,7 +178,7 @@ func (c *localConn) answerKeep(client, name string) error {
 	if err == nil || broker.KindOf(err) == broker.KindInUse && consumed {
 		return broker.Errorf(broker.KindInvalidArgument, op, "done")
 	}
-	return broker.Errorf(broker.KindOf(err), op, "cannot keep its recipient: %v", err)
+	return broker.Errorf(broker.KindOf(err), op, wording.RecipientNotKept+"%v", err)
 }
 
 // answerExchanges counts the unfinished QoS 2 deliveries in the MQTT session of a subscription or queue.
@@ -193,7 +194,7 @@ func (c *localConn) answerExchanges(client, name string) error {
 			n += len(stored.Sent) + len(stored.Released)
 		}
 	}
-	return broker.Errorf(broker.KindInvalidArgument, "count exchanges", "unfinished deliveries: %d", n)
+	return broker.Errorf(broker.KindInvalidArgument, "count exchanges", wording.UnfinishedDeliveries+"%d", n)
 }
 
 // answerMembers names the next persistent member of a shared MQTT subscription, or "" after the last one.
@@ -218,8 +219,8 @@ func (c *localConn) answerMembers(group, name, after string) error {
 			return err
 		}
 		if stored, now := session.Parse(notes), c.master.now(); stored.ExpiresAt(now) > now {
-			return broker.Errorf(broker.KindInvalidArgument, op, "the next member is %+q", member)
+			return broker.Errorf(broker.KindInvalidArgument, op, wording.NextMember+"%+q", member)
 		}
 	}
-	return broker.Errorf(broker.KindInvalidArgument, op, `the next member is ""`)
+	return broker.Errorf(broker.KindInvalidArgument, op, wording.NextMember+`""`)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/session"
@@ -62,7 +63,7 @@ func (s *subscription) openDurable(all []message.Destination) error {
 func (c *localConn) durableFor(spec *broker.Spec, all []message.Destination) (want store.Subscription, err error) {
 	const op = "subscribe"
 	if c.master.cfg.NoDurables && !strings.HasPrefix(spec.Group, broker.NonDurableSharedPrefix) {
-		return want, broker.Errorf(broker.KindInvalidArgument, op, "Durable Consumers are not allowed")
+		return want, broker.Errorf(broker.KindInvalidArgument, wording.Subscribe, wording.NoDurables)
 	}
 	if c.Info().ClientID == "" {
 		return want, broker.Errorf(broker.KindInvalidClientID, op, "a durable subscription needs a client id")

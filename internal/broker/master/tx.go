@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -161,7 +162,7 @@ func (o *openTransactions) reserve(op string, bytes, total int64) error {
 // held.
 func (t *transaction) reserve(op string, bytes int64) error {
 	if one := t.c.master.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
-		return broker.Errorf(broker.KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
+		return broker.Errorf(broker.KindResourceLimit, op, "the transaction would have %d bytes, "+wording.TransactionLimit+" is %d (transactionLimit)", t.bytes+t.held+bytes, one)
 	}
 	return t.c.master.openTxs.reserve(op, bytes, t.bytes+t.held+bytes)
 }

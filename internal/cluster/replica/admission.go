@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/security/nodekey"
@@ -17,9 +18,6 @@ import (
 
 // A node links only with peers that its cluster trusts. Everything that a node can do to another one
 // needs a link or a stream, so this one check withholds data, votes and management access.
-
-// beingAdmitted ends the one reason for a refusal that needs no operator.
-const beingAdmitted = "the master is about to admit it, because a position has been vacant since the bootstrap"
 
 // ErrOpen means that the cluster has not pinned its members' keys, so that it admits every node.
 var ErrOpen = errors.New("the cluster admits nodes without an approval until all its members run this release and are connected")
@@ -127,10 +125,10 @@ func (n *Node) checkKey(p link.Hello) error {
 		all[p.Proof.Key] = refusal{peer: p, at: link.Now()}
 	}
 	if p.Empty && p.Replicas == t.Replicas && t.Trust.Open(time.Now()) {
-		return fmt.Errorf("%.100s is new: %s", p.MemberName, beingAdmitted)
+		return fmt.Errorf("%.100s is new: %s", p.MemberName, wording.BeingAdmitted)
 	}
-	return fmt.Errorf("the key of %.100s is not approved. If that node belongs to you, compare the key with its own status, and run on a member: quorate cluster approve %s",
-		p.MemberName, p.Proof.Key)
+	return fmt.Errorf("the key of %.100s is not approved. If that node belongs to you, compare the key with its own status, and %s%s",
+		p.MemberName, wording.ApproveKey, p.Proof.Key)
 }
 
 // checkSecret refuses a peer whose store claims to be from this cluster but lacks its secret. An empty
@@ -182,9 +180,9 @@ func (n *Node) addAdmissionLocked(s *Status) {
 		s.Applicants = append(s.Applicants, Applicant{MemberName: p.MemberName, Address: p.Address, Key: p.Proof.Key})
 	}
 	maps.DeleteFunc(s.NoLinks, func(_, reason string) bool {
-		ownKey := s.Leader == 0 && strings.HasSuffix(reason, s.Key.String())
+		ownKey := s.Leader == 0 && strings.HasSuffix(reason, wording.ApproveKey+s.Key.String())
 		s.Unapproved = s.Unapproved || ownKey
-		return ownKey || strings.HasSuffix(reason, beingAdmitted)
+		return ownKey || strings.HasSuffix(reason, wording.BeingAdmitted)
 	})
 }
 

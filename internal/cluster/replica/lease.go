@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 )
 
@@ -204,7 +205,7 @@ func (l *loop) checkLease() {
 		l.n.log.Warn("Stepping down as master: a majority has not answered", "for", timing.Timeout(maxPause))
 		l.stepDown()
 	case s.unleased == maxUnleasedTicks*timing.Factor():
-		reason := fmt.Sprintf(slowPrefix+"network: a majority needs more than %v to answer", leaseDuration)
+		reason := fmt.Sprintf(wording.Slow+"network: a majority needs more than %v to answer", leaseDuration)
 		l.n.log.Warn("Stepping down as master", "reason", reason)
 		l.n.SetUnfit(reason, l.n.cfg.Limits.Unfit)
 		l.resignNow()

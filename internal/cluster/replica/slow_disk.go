@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/base/wording"
 )
 
 const (
@@ -92,7 +93,7 @@ func (r *diskRace) endStep() {
 	}
 	// A long idle time is no evidence, so it counts as one step.
 	if r.slowFor += max(s.own, slowStep); r.slowFor >= timing.Timeout(slowPeriod) {
-		r.verdict = fmt.Sprintf(slowPrefix+"disk: a log write took %v, and %v on a majority of the other nodes",
+		r.verdict = fmt.Sprintf(wording.SlowDisk+": a log write took %v, and %v on a majority of the other nodes",
 			own.Round(time.Millisecond), others.Round(100*time.Microsecond))
 	}
 }

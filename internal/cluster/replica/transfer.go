@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -231,10 +232,8 @@ func (l *loop) progress(id ID) (p tracker.Progress) {
 	return p
 }
 
-// slowPrefix begins each reason of SetUnfit that concerns only a node's speed.
-const slowPrefix = "slow "
-
-func isSlowness(reason string) bool { return strings.HasPrefix(reason, slowPrefix) }
+// isSlowness reports whether a reason of SetUnfit concerns only a node's speed.
+func isSlowness(reason string) bool { return strings.HasPrefix(reason, wording.Slow) }
 
 func isFit(p PeerStatus) bool { return !p.Unfit }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/wording"
 )
 
 // [M3] A leadership transfer loses nothing. The leader first applies the entries that are already
@@ -74,14 +76,14 @@ func TestHandOverToRecentlySlowSlave(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		slaves := others(c, l)
 		slaves[0].node.SetUnfit("a port is in use", time.Minute)
-		slaves[0].node.SetUnfit(slowPrefix+"disk", time.Minute)
+		slaves[0].node.SetUnfit(wording.SlowDisk, time.Minute)
 		slaves[1].node.SetUnfit("a port is in use", time.Minute)
 		<-time.After(500 * time.Millisecond)
 		if err := l.node.CanTransfer(0); !errors.Is(err, ErrNobody) {
 			t.Fatalf("a slow write has made a slave eligible: %v", err)
 		}
 		slaves[1].node.SetUnfit("", 0)
-		slaves[1].node.SetUnfit(slowPrefix+"disk", time.Minute)
+		slaves[1].node.SetUnfit(wording.SlowDisk, time.Minute)
 		<-time.After(500 * time.Millisecond)
 		if err := l.node.HandOver(t.Context()); err != nil {
 			t.Fatal(err)

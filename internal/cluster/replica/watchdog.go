@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 )
 
@@ -38,7 +39,7 @@ func (n *Node) watch(ctx context.Context) {
 			return
 		case age >= lim.AppendSlow && warned != since:
 			warned = since
-			reason := fmt.Sprintf(slowPrefix+"disk: a log write has not completed after %v", age.Round(tickInterval))
+			reason := fmt.Sprintf(wording.SlowDisk+": a log write has not completed after %v", age.Round(tickInterval))
 			n.log.Warn("Disk is slow", "reason", reason)
 			n.SetUnfit(reason, lim.Unfit)
 			n.inbox.call(func(l *loop) { l.resignNow() })

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // handleDispatch handles the deliveries and control commands of the source broker.
@@ -383,7 +383,7 @@ func (f *flow) consume(p *transfer) {
 }
 
 // refusedSchedule matches Quorate's error for an invalid schedule, which a source without a scheduler does not check.
-var refusedSchedule = regexp.MustCompile(`^send: propert(y|ies) AMQ_SCHEDULED_`)
+var refusedSchedule = regexp.MustCompile("^" + wording.Send + ": (" + wording.Property + "|" + wording.Properties + ")" + broker.PropScheduled)
 
 // isPermanent reports whether a retry would fail again: the message is too large or has an invalid schedule, the target's
 // OpenWire version cannot encode it, its temporary destination has refused it, or the connector or target
@@ -398,7 +398,7 @@ func (p *transfer) isPermanent(err error) bool {
 	switch {
 	case !ok:
 		return false
-	case strings.Contains(refused.Message, store.ErrTooLarge.Error()+": message header is "), refusedSchedule.MatchString(refused.Message):
+	case strings.Contains(refused.Message, wording.HeaderTooLarge), refusedSchedule.MatchString(refused.Message):
 		return true
 	case p.wildcard:
 		return strings.HasSuffix(refused.Class, "SecurityException") || strings.HasSuffix(refused.Class, "InvalidDestinationException")

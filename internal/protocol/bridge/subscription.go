@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/base/wording"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -361,7 +362,7 @@ func (f *flow) nameMayBeTaken(d *demand) bool {
 // rejectsDurables compares the whole text of a refusal, because other refusals quote names that clients choose.
 func rejectsDurables(err error) bool {
 	refused, ok := errors.AsType[*peer.Refused](err)
-	return ok && strings.TrimPrefix(refused.Message, "subscribe: ") == "Durable Consumers are not allowed"
+	return ok && strings.TrimPrefix(refused.Message, wording.Subscribe+": ") == wording.NoDurables
 }
 
 // readableProperty precedes a topic pattern in a request, and the pattern, a comma and one readable part in each reply.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
@@ -30,7 +31,7 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 		// The broker would refuse them too, but only after decoding has multiplied their size. Bridges recognize the wording.
 		if share := c.bc.Budget().Of(limits.HeaderMemory); int64(len(w.Properties)) > share {
 			return nil, &exception{class: exceptionClasses[broker.KindResourceLimit], text: fmt.Sprintf(
-				"%v: message header is %d bytes, the limit is %d: move properties into the body, or raise broker.memory", store.ErrTooLarge, len(w.Properties), share/limits.HeaderGrowth)}
+				wording.HeaderTooLarge+"%d bytes, the limit is %d: move properties into the body, or raise broker.memory", len(w.Properties), share/limits.HeaderGrowth)}
 		}
 	}
 	m := &message.Message{

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
@@ -106,8 +107,8 @@ const (
 // received.
 func rejectsDuplicate(a *wire.MessageAck) bool {
 	return a.AckType == wire.AckPoison && a.PoisonCause != nil &&
-		(strings.HasPrefix(a.PoisonCause.Message, "Suppressing duplicate delivery on connection") ||
-			strings.HasPrefix(a.PoisonCause.Message, "Duplicate non transacted delivery"))
+		(strings.HasPrefix(a.PoisonCause.Message, wording.SuppressedDuplicate) ||
+			strings.HasPrefix(a.PoisonCause.Message, wording.UntransactedDuplicate))
 }
 
 // handleDuplicate returns the outcome for a message that the client has rejected as a duplicate.

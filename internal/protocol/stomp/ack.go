@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
@@ -105,7 +106,7 @@ func (s *session) find(f *frame.Frame) (unacked, error) {
 func unexpectedAck(f *frame.Frame, id string, missing error, done bool) error {
 	switch {
 	case done:
-		return protocolErrorf(alreadyAcknowledged, "Unexpected %s received for message-id [%.200s]: it was acknowledged.", f.Command, id)
+		return protocolErrorf(alreadyAcknowledged, wording.UnexpectedAck+"%s received for message-id [%.200s"+wording.RepeatedAck, f.Command, id)
 	case missing != nil:
 		return missing
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
@@ -48,7 +49,7 @@ var errorMessages = struct {
 	kind  map[broker.Kind]string
 }{
 	fault: map[fault]string{
-		badFrame:             "Malformed frame.",
+		badFrame:             wording.MalformedFrame,
 		notConnected:         "Not connected.",
 		connectedTwice:       "Already connected.",
 		badVersion:           "",
@@ -64,7 +65,7 @@ var errorMessages = struct {
 	},
 	kind: map[broker.Kind]string{
 		broker.KindInternal:           "Internal error.",
-		broker.KindInvalidDestination: "Invalid destination.",
+		broker.KindInvalidDestination: wording.InvalidDestination,
 		broker.KindInvalidSelector:    "Invalid selector.",
 		broker.KindInvalidClientID:    "Invalid client id.",
 		broker.KindInvalidArgument:    "Invalid request.",

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"github.com/quorate/quorate/internal/base/wording"
 )
 
 // Enqueue describes a message to add to one or more queues.
@@ -246,7 +248,7 @@ func (b *Batch) checkMessage(header, body []byte, producer string) bool {
 	b.checkName(producer)
 	switch {
 	case len(header) > MaxHeader:
-		b.tooLarge("message header is %d bytes, the limit is %d", len(header), MaxHeader)
+		b.tooLarge(wording.HeaderSize+"%d bytes, the limit is %d", len(header), MaxHeader)
 	case uint64(len(body)) > 1<<32-1:
 		b.tooLarge("message body is %d bytes", len(body))
 	default:
@@ -340,7 +342,7 @@ func (b *Batch) Remove(q QueueID, p Pos) {
 // has no effect.
 func (b *Batch) Move(q QueueID, p Pos, to QueueID, lane Lane, header []byte) {
 	if len(header) > MaxHeader {
-		b.tooLarge("message header is %d bytes, the limit is %d", len(header), MaxHeader)
+		b.tooLarge(wording.HeaderSize+"%d bytes, the limit is %d", len(header), MaxHeader)
 		return
 	}
 	if !b.checkLane(p.Lane) || !b.checkLane(lane) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -135,7 +136,7 @@ func (o *op) decodeBin(r *reader) {
 // failed deliveries.
 func (b *Batch) Shift(q QueueID, p Pos, to QueueID, lane Lane, count uint32, header []byte) {
 	if len(header) > MaxHeader {
-		b.tooLarge("message header is %d bytes, the limit is %d", len(header), MaxHeader)
+		b.tooLarge(wording.HeaderSize+"%d bytes, the limit is %d", len(header), MaxHeader)
 		return
 	}
 	if !b.checkLane(p.Lane) || !b.checkLane(lane) {

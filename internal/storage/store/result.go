@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -15,7 +16,7 @@ var (
 	// may not be applied later.
 	ErrUnknown = errors.New("outcome unknown")
 	// ErrTooLarge indicates that a message, name or transaction exceeds a limit.
-	ErrTooLarge = errors.New("too large")
+	ErrTooLarge = errors.New(wording.TooLarge)
 	// ErrInvalid indicates an invalid argument in a batch, such as an unknown lane or kind.
 	ErrInvalid = errors.New("invalid operation")
 	// ErrLevel indicates that the batch needs a higher format level than the log has

@@ -257,7 +257,7 @@ type progress struct{ text string }
 // log logs text unless it repeats the previous message. It ignores the countdown in a message from
 // membership.Found.
 func (p *progress) log(d *Driver, text string) {
-	prefix, _, _ := strings.Cut(text, ", waiting up to")
+	prefix, _, _ := strings.Cut(text, membership.Countdown)
 	if p.text != prefix {
 		p.text = prefix
 		d.log.Info(text)

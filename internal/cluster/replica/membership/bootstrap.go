@@ -132,7 +132,7 @@ func bootstrapQuorum(f Founding, all []Participant) (*Table, string) {
 	case len(all) < quorum(f.Replicas):
 		return nil, fmt.Sprintf("%d of %d nodes are up, %d are needed", len(all), f.Replicas, quorum(f.Replicas))
 	case len(all) < f.Replicas && f.Waited < Patience:
-		return nil, fmt.Sprintf("%d of %d nodes are up, waiting up to %v for the rest", len(all), f.Replicas, (Patience - f.Waited).Round(time.Second))
+		return nil, fmt.Sprintf("%d of %d nodes are up"+Countdown+"%v for the rest", len(all), f.Replicas, (Patience - f.Waited).Round(time.Second))
 	case all[0].ID != f.Self.ID:
 		return nil, all[0].MemberName + " bootstraps the cluster, because it registered first"
 	}
@@ -167,3 +167,6 @@ func (t *Table) unused(draw func() uint64) uint64 {
 		}
 	}
 }
+
+// Countdown begins the part of a reason of Found that changes every second.
+const Countdown = ", waiting up to "

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/security/nodekey"
 )
 
@@ -229,7 +230,7 @@ func placeSpare(t *Table, p Peer, v View, refuse func(member, format string, arg
 	}
 	hint := "the node replaces no member automatically, because replaceAfter is 0: run quorate cluster replace to have it replace a lost node"
 	if v.Surplus > 0 {
-		hint = fmt.Sprintf("the node will replace any member that has been unreachable for %v", v.Surplus)
+		hint = fmt.Sprintf(wording.Spare+" that has been unreachable for %v", v.Surplus)
 	}
 	if strings.Contains(p.MemberName, ":/") && !strings.Contains(p.MemberName, "://") {
 		hint = "with port 0 in bind, a node's name is its hostname and store directory, so a new disk needs the old path; otherwise " + hint
