@@ -291,13 +291,13 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 	answers, responders, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
 		if errors.Is(err, console.ErrNotRunning) && o.archive == "" {
-			err = fmt.Errorf("%w; select a running node with --config, or the store of a stopped node with --store", err)
+			err = advisedError{fmt.Errorf("%w; select a running node with --config, or the store of a stopped node with --store", err)}
 		}
 		return nil, nil, err
 	}
 	i := bestSource(answers, before)
-	for _, text := range answers[i].Notes {
-		if strings.HasPrefix(text, "the master refuses to add this node") {
+	for code, text := range answers[i].AllNotes() {
+		if code == console.NoteJoinRefused {
 			return nil, nil, fmt.Errorf("back up a member of the cluster, because %s no longer receives its data: %s", answers[i].Node, printable(text))
 		}
 	}

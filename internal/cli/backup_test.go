@@ -74,7 +74,7 @@ func TestBackupOfAReplacedNodeIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(console.Status{Node: "a", Notes: []string{"the master refuses to add this node to the cluster: the node was replaced"}})
+		_ = json.NewEncoder(w).Encode(console.Status{Node: "a", Notes: []string{"the node was replaced"}, NoteCodes: []console.NoteCode{console.NoteJoinRefused}})
 	})}
 	go func() { _ = node.Serve(socket) }()
 	defer node.Close()

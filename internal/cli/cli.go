@@ -106,13 +106,13 @@ func exitStatus(err error, stderr io.Writer) int {
 	for line := range strings.Lines(explainPermission(err, os.Geteuid(), inImage(&config.Sources{Environ: os.Environ()}))) {
 		fmt.Fprintln(stderr, printable(strings.TrimSpace(line)))
 	}
-	if errors.Is(err, console.ErrNotRunning) && !strings.Contains(err.Error(), "--config") {
+	if _, advised := errors.AsType[advisedError](err); errors.Is(err, console.ErrNotRunning) && !advised {
 		fmt.Fprintln(stderr, "if the node is running, select it with --config FILE or --data DIR")
 	}
 	if switchedUser != "" && errors.Is(err, fs.ErrPermission) {
 		fmt.Fprintf(stderr, "the command ran as the user %s instead of root, because ACTIVEMQ_USER is set in the environment or in a file such as /etc/default/activemq\n", switchedUser)
 	}
-	if misused || strings.HasPrefix(err.Error(), "unknown command") {
+	if misused || strings.HasPrefix(err.Error(), cobraUnknownCommand) {
 		return 2
 	}
 	return 1
@@ -123,6 +123,17 @@ func exitStatus(err error, stderr io.Writer) int {
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
+
+// An advisedError already says how to select a node.
+type advisedError struct{ error }
+
+func (e advisedError) Unwrap() error { return e.error }
+
+// Package cobra has no types for these errors.
+const (
+	cobraUnknownCommand = "unknown command"
+	cobraArgumentCount  = "arg(s)"
+)
 
 // rejectUnknownCommands makes every command group in c report an unknown subcommand as a usage
 // error.

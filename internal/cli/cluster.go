@@ -100,9 +100,9 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 			st.Members[i].Learning = m.Learning || master.Members[j].Learning
 		}
 	}
-	for _, note := range master.Notes {
+	for code, note := range master.AllNotes() {
 		if !slices.Contains(st.Notes, note) {
-			st.Notes = append(slices.Clip(st.Notes), "on the master: "+note)
+			st.AddNote(code, "on the master: "+note)
 		}
 	}
 	return []console.Status{st}, nil

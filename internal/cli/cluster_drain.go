@@ -143,9 +143,9 @@ func printDrainWarnings(ctx context.Context, out io.Writer, node *console.Client
 		fmt.Fprintf(out, "warning: only %s knows whether it has disconnected clients that were still sending: run quorate cluster status there\n", printable(member))
 		return
 	}
-	for _, note := range st.Notes {
-		if warning, ok := strings.CutPrefix(note, "during the drain: "); ok {
-			fmt.Fprintln(out, "warning:", printable(warning))
+	for code, note := range st.AllNotes() {
+		if code == console.NoteDrain {
+			fmt.Fprintln(out, "warning:", printable(strings.TrimPrefix(note, console.DrainNotePrefix)))
 		}
 	}
 }

@@ -93,7 +93,9 @@ func TestDrainReportsInterruptedSenders(t *testing.T) {
 		}
 		switch r.FormValue("on") {
 		case "b":
-			st.Node, st.Notes = "b", []string{"another note", "during the drain: still sending"}
+			st.Node = "b"
+			st.AddNote(console.NoteSlowDisk, "another note")
+			st.AddNote(console.NoteDrain, "still sending")
 		case "c":
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}

@@ -203,7 +203,7 @@ func TestCompleteNeedsProof(t *testing.T) {
 	}{
 		"a single node":               {console.Status{Node: "a", Master: "a", Ready: true, Replicas: 1, ConfiguredReplicas: 1, Members: one}, 0, 0, ""},
 		"one node of three":           {console.Status{Node: "a", Master: "a", Ready: true, Replicas: 1, ConfiguredReplicas: 3, Members: one}, 0, 1, "1 of 3 configured"},
-		"two clusters":                {console.Status{Node: "a", Master: "a", Ready: true, Members: one, Notes: []string{"b at b:1 has the store of another cluster"}}, 0, 1, "another cluster are running"},
+		"two clusters":                {console.Status{Node: "a", Master: "a", Ready: true, Members: one, Notes: []string{"any text"}, NoteCodes: []console.NoteCode{console.NoteOtherCluster}}, 0, 1, "another cluster are running"},
 		"not a member":                {console.Status{Node: "d", Master: "a", Ready: true, Members: one}, 0, 1, "d is not a member"},
 		"elected, not serving":        {console.Status{Node: "a", Master: "a", Members: one}, 1, 1, "a is not ready"},
 		"standby site up to date":     {console.Status{Ready: true, Site: &console.Site{Last: 9}}, 0, 0, ": 0 entries behind"},

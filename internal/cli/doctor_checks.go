@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -64,8 +63,8 @@ const (
 	minOpenFiles      = 4096
 )
 
-// checkedSeparately matches the notes and the configuration warnings for which the doctor has a check with a remedy.
-var checkedSeparately = regexp.MustCompile(`^the configurations of |^no quorum: |^this node is not eligible|use an odd number of nodes$|the certificate of .* expire[sd] on `)
+// checkedSeparately lists the notes for which the doctor has a check with a remedy.
+var checkedSeparately = []console.NoteCode{console.NoteConfigDiffers, console.NoteNoQuorum, console.NoteIneligible, console.NoteCertificateExpiry}
 
 // eachNode runs a check on every node that has given its inspection.
 func eachNode(run func(*patient, found)) func(*survey, found) {
@@ -124,8 +123,10 @@ func checkStatus(s *survey, report found) {
 		if p.status == nil {
 			continue
 		}
-		for _, note := range slices.DeleteFunc(slices.Clone(p.status.Notes), checkedSeparately.MatchString) {
-			report(p.name, "The node reports: "+note, "Unless the note names a remedy, see the node's log and docs/troubles.md.")
+		for code, note := range p.status.AllNotes() {
+			if !slices.Contains(checkedSeparately, code) {
+				report(p.name, "The node reports: "+note, "Unless the note names a remedy, see the node's log and docs/troubles.md.")
+			}
 		}
 	}
 	for _, b := range s.view.Bridges {
@@ -211,9 +212,7 @@ func checkEdits(p *patient, report found) {
 
 func checkSettings(p *patient, report found) {
 	for _, warning := range p.inspection.Warnings {
-		if !checkedSeparately.MatchString(warning) {
-			report(p.name, warning, "Correct or remove the setting.")
-		}
+		report(p.name, warning, "Correct or remove the setting.")
 	}
 }
 

@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
@@ -44,11 +43,8 @@ func incompleteReasons(st console.Status) (reasons []string) {
 	case st.Node != "" && !st.Ready:
 		reasons = append(reasons, st.Node+" is not ready")
 	}
-	for _, note := range st.Notes {
-		if strings.Contains(note, " has the store of another cluster") {
-			reasons = append(reasons, "nodes of another cluster are running")
-			break
-		}
+	if st.HasNote(console.NoteOtherCluster) {
+		reasons = append(reasons, "nodes of another cluster are running")
 	}
 	return append(reasons, unhealthyMembers(st)...)
 }

@@ -172,7 +172,7 @@ func entryText(h console.ExplainedEntry, none string) string {
 func printSettings(out io.Writer, heading string, keys []console.ExplainedSetting, all bool) (rest int, err error) {
 	var set, unset [][]string
 	for _, k := range keys {
-		if k.Name == "a sender to what is full" { // the JSON output keeps this name for compatibility; the table shows a clearer name
+		if k.Name == console.SendWhenFull {
 			k.Name = "send when a limit is hit"
 		}
 		if k.From != "" || k.Value != k.Default {

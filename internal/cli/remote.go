@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/quorate/quorate/internal/cli/home"
@@ -89,8 +91,8 @@ const localSelection = "--config or --data on the node's own machine"
 
 // explainUnknownURL returns the reason why c has no flag --url, or "" if err is about something else.
 func explainUnknownURL(c *cobra.Command, err error) string {
-	switch {
-	case err.Error() != "unknown flag: --url":
+	switch unknown, ok := errors.AsType[*pflag.NotExistError](err); {
+	case !ok || unknown.GetSpecifiedName() != "url":
 		return ""
 	case c.Flags().Lookup("broker-url") != nil:
 		return ": this command is a messaging client, so it takes --broker-url"

@@ -30,9 +30,9 @@ func checkUsage(c *cobra.Command, line []string) {
 		}
 		switch {
 		case err == nil:
-		case strings.Contains(err.Error(), "arg(s)") && len(args) == 0:
+		case strings.Contains(err.Error(), cobraArgumentCount) && len(args) == 0:
 			err = errors.New("an argument is missing")
-		case strings.Contains(err.Error(), "arg(s)"):
+		case strings.Contains(err.Error(), cobraArgumentCount):
 			err = fmt.Errorf("wrong number of arguments: %q", args)
 		}
 		for _, flags := range []func() error{c.ValidateRequiredFlags, c.ValidateFlagGroups, func() error { return checkNotEmpty(c) }} {

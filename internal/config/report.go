@@ -31,6 +31,8 @@ type Finding struct {
 	Warning bool // the setting is honoured or mapped, but needs attention
 	Reason  string
 
+	Observable bool // a running node reports the same condition as a fact, such as the date of a certificate
+
 	key      string // name of the key that it set
 	cause    bool   // this finding may be the cause of other refusals
 	doubtful bool   // see loader.needsUnread

@@ -117,6 +117,7 @@ func (l *loader) replicas(s *Store) {
 	if s.Replicas%2 == 0 && s.Replicas > 0 {
 		l.warn("store.replicas", fmt.Sprintf("a cluster of %d tolerates the loss of %d, the same as a cluster of %d: use an odd number of nodes",
 			s.Replicas, s.Replicas-s.Quorum(), s.Replicas-1))
+		l.last("store.replicas").Observable = true
 	}
 }
 

@@ -127,7 +127,7 @@ func (l *loader) resolveTLS() {
 		return
 	}
 	for _, r := range context.Remarks(time.Now()) {
-		f := Finding{What: r.Setting, Warning: true, Reason: r.Path + ": " + r.Text}
+		f := Finding{What: r.Setting, Warning: true, Reason: r.Path + ": " + r.Text, Observable: r.Expiry}
 		if at := l.last("ssl." + r.Setting); at != nil {
 			f.Line = at.Line
 		}

@@ -59,3 +59,7 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 	}
 	writeJSON(w, http.StatusOK, s.node.Explain(d))
 }
+
+// SendWhenFull is the name of the ExplainedSetting that says what happens to a send at a limit. The name is part of the
+// JSON output, so it cannot change. The command and the console show a clearer label.
+const SendWhenFull = "a sender to what is full"

@@ -32,9 +32,6 @@ const (
 	Following Role = "following" // is a standby site: replicates from another cluster and serves no clients
 )
 
-// ExposedQueuesNote begins the note of a Status that lists queues by name.
-const ExposedQueuesNote = "a user may read these queues, but not their virtual topics: "
-
 // Status is a node's view of itself and its cluster. The views of different nodes may differ
 // briefly.
 type Status struct {
@@ -72,7 +69,8 @@ type Status struct {
 	Bridges    []Bridge    `json:"bridges,omitempty"` // bridges to other brokers; only on the master
 	Store      Store       `json:"store"`
 	Failovers  []Failover  `json:"failovers,omitempty"` // the cluster's last changes of master, newest first
-	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
+	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator; see AddNote
+	NoteCodes  []NoteCode  `json:"noteCodes,omitempty"` // the code of each note, in the same order
 	Alerts     []Alert     `json:"alerts,omitempty"`    // see Assess; only in the API
 	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
 

@@ -11,9 +11,9 @@ import (
 
 // loggedIn records a login attempt in the audit log and the metrics.
 func (n *Node) loggedIn(info broker.ConnInfo, refused error) {
-	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: info.User, Source: info.Remote, What: "login", Protocol: info.Protocol}
+	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: info.User, Source: info.Remote, What: audit.Login, Protocol: info.Protocol}
 	if refused != nil {
-		r.What = "login refused"
+		r.What = audit.LoginRefused
 	}
 	if limit, ok := errors.AsType[*broker.Error](refused); ok { // the credentials were valid on this node
 		r.Error = limit.Error()
@@ -24,8 +24,8 @@ func (n *Node) loggedIn(info broker.ConnInfo, refused error) {
 
 // Changed implements console.Witness.
 func (n *Node) Changed(c console.Change) {
-	if c.On == "console" && (c.Do == "login" || c.Do == "login refused") {
-		n.metrics.recordLogin(c.On, c.Do != "login")
+	if c.On == "console" && (c.Do == audit.Login || c.Do == audit.LoginRefused) {
+		n.metrics.recordLogin(c.On, c.Do != audit.Login)
 	}
 	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: c.User, Source: c.Source, What: c.Do, On: c.On, Result: c.Result}
 	if c.Err != nil {

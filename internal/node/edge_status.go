@@ -85,7 +85,7 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 		m.Edge, m.Connections, m.DrainDiscarded = edgeState(r), int(r.Connections), r.Discarded
 	}
 	if s.Edge == console.EdgeDrained {
-		s.Notes = append(s.Notes, n.edge.Load().drainNotes()...)
+		n.edge.Load().addDrainNotes(s)
 	}
 	if s.Edge != console.EdgeClosed || !s.Ready {
 		return
@@ -95,14 +95,13 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 	}
 }
 
-// drainNotes returns the warnings of the finished drain. "quorate cluster drain" looks for their prefix.
-func (e *edgeRole) drainNotes() (notes []string) {
+// addDrainNotes adds the warnings of the finished drain.
+func (e *edgeRole) addDrainNotes(s *console.Status) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, warning := range (&console.Handover{Cut: e.mu.cut}).Warnings() {
-		notes = append(notes, "during the drain: "+warning)
+		s.AddNote(console.NoteDrain, console.DrainNotePrefix+warning)
 	}
-	return notes
 }
 
 // peerURLs returns the published URLs of another node that accepts clients, or "". The node is

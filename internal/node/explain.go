@@ -83,9 +83,7 @@ func sharedLimits(cfg *config.Config, report *config.Report, l master.Limits) []
 		{Name: "memoryUsage", Value: config.FormatBytes(u.Memory), Default: defaults["usage.memory"], From: report.From("usage.memoryPercent", "usage.memory")},
 		{Name: "storeUsage", Value: config.FormatBytes(u.Store), Default: defaults["usage.store"], From: report.From("usage.storePercent", "usage.store")},
 		{Name: "tempUsage", Value: config.FormatBytes(u.Temp), Default: defaults["usage.temp"], From: report.From("usage.tempPercent", "usage.temp")},
-		// The odd name cannot change, because it is part of the released JSON output. The explain
-		// command prints a clearer label.
-		{Name: "a sender to what is full", Value: wait, Default: defaultWait,
+		{Name: console.SendWhenFull, Value: wait, Default: defaultWait,
 			From: report.From("usage.sendFailIfNoSpace", "usage.sendFailIfNoSpaceAfterTimeout")},
 	}
 }

@@ -24,7 +24,9 @@ func (n *Node) Inspect() console.Inspection {
 		report = next.Report()
 	}
 	for _, f := range report.Warnings() {
-		in.Warnings = append(in.Warnings, report.Text(f))
+		if !f.Observable { // the doctor judges the fact itself
+			in.Warnings = append(in.Warnings, report.Text(f))
+		}
 	}
 	var err error
 	if in.Pending, err = n.DiffConfig(); err != nil {

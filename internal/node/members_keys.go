@@ -50,10 +50,10 @@ func (n *Node) addKeys(s *console.Status, st *replica.Status) {
 	s.Key = st.Key.String()
 	for _, a := range st.Applicants {
 		s.Applicants = append(s.Applicants, console.Applicant{MemberName: a.MemberName, Address: a.Address, Key: a.Key.String()})
-		s.Notes = append(s.Notes, fmt.Sprintf("%.100q is waiting to join the cluster. If quorate cluster status on that node shows the same key, run: quorate cluster approve %s", a.MemberName, a.Key))
+		s.AddNote(console.NoteApplicant, fmt.Sprintf("%.100q is waiting to join the cluster. If quorate cluster status on that node shows the same key, run: quorate cluster approve %s", a.MemberName, a.Key))
 	}
 	if st.Table == nil || st.Table.Trust == nil {
-		s.Notes = append(s.Notes, n.openClusterNotes(st)...)
+		addUnpinned(s, st)
 		return
 	}
 	for i := range s.Members {

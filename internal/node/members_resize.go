@@ -134,9 +134,8 @@ func shellQuote(path string) string {
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-// memberNotes returns the status notes about cluster membership.
-func (n *Node) memberNotes(st *replica.Status) []string {
-	var notes []string
+// addMemberNotes adds the status notes about cluster membership.
+func (n *Node) addMemberNotes(s *console.Status, st *replica.Status) {
 	if st.Table != nil && st.Table.Replicas != n.cfg.Store.Replicas && !st.Alone {
 		noun := "members"
 		if st.Table.Replicas == 1 {
@@ -146,25 +145,25 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 		if st.Resizing != "" {
 			text += ": " + st.Resizing
 		}
-		notes = append(notes, text)
+		s.AddNote(console.NoteClusterSize, text)
 	}
-	if st.Refused != "" { // "quorate backup" looks for this note
-		notes = append(notes, "the master refuses to add this node to the cluster: "+st.Refused)
+	if st.Refused != "" {
+		s.AddNote(console.NoteJoinRefused, "the master refuses to add this node to the cluster: "+st.Refused)
 	}
 	for _, addr := range slices.Sorted(maps.Keys(st.NoLinks)) {
 		if !rejoined(st, "", addr) {
-			notes = append(notes, fmt.Sprintf("no replication connection to %s: %s", addr, st.NoLinks[addr]))
+			s.AddNote(console.NoteNoLink, fmt.Sprintf("no replication connection to %s: %s", addr, st.NoLinks[addr]))
 		}
 	}
 	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // in the excluded cases, it is this node's store that must be moved away
-		notes = append(notes, n.otherClusterNotes(st)...)
+		for _, text := range n.otherClusterNotes(st) {
+			s.AddNote(console.NoteOtherCluster, text)
+		}
 	}
-	return notes
 }
 
 // otherClusterNotes reports nodes that compete with this cluster. Both clusters print the note, so
-// it must not choose the stores to discard. "cluster status --complete" looks for the words "has the
-// store of another cluster".
+// it must not choose the stores to discard.
 func (n *Node) otherClusterNotes(st *replica.Status) (notes []string) {
 	undecided := false
 	for _, s := range st.Strangers {

@@ -74,7 +74,7 @@ type Node struct {
 
 	tokenKeys *oauth.Cache // signing keys of token issuers
 
-	otherSiteNote atomic.Pointer[string] // set by watchOtherSite
+	otherSiteNote atomic.Pointer[siteNote] // set by watchOtherSite
 	restartOnce   sync.Once
 	restart       chan struct{} // closed when an operator's command requires a restart
 

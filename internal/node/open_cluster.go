@@ -42,8 +42,8 @@ func (n *Node) restrictedWhileOpen(h http.Handler) http.Handler {
 	})
 }
 
-// openClusterNotes names the members that keep the cluster from pinning its keys.
-func (n *Node) openClusterNotes(st *replica.Status) []string {
+// addUnpinned adds a note that names the members that keep the cluster from pinning its keys.
+func addUnpinned(s *console.Status, st *replica.Status) {
 	var waiting []string
 	for _, m := range members(*st) {
 		connected := func(p replica.PeerStatus) bool { return p.Up && p.MemberName == m.MemberName }
@@ -51,10 +51,9 @@ func (n *Node) openClusterNotes(st *replica.Status) []string {
 			waiting = append(waiting, m.MemberName)
 		}
 	}
-	if waiting == nil {
-		return nil
+	if waiting != nil {
+		s.AddNote(console.NoteUnpinned, "the cluster pins its members' keys once these members are upgraded and running: "+strings.Join(waiting, ", "))
 	}
-	return []string{"the cluster pins its members' keys once these members are upgraded and running: " + strings.Join(waiting, ", ")}
 }
 
 // tokenlessPaths begin the routes that concern only messages and clients.

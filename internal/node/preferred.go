@@ -74,16 +74,16 @@ func (n *Node) addPreference(s *console.Status, st *replica.Status) {
 		s.Members[i].Preferred = slices.Contains(preferred, s.Members[i].MemberName)
 	}
 	if len(preferred) > 1 {
-		s.Notes = append(s.Notes, fmt.Sprintf("several nodes are preferred as master (%s): any of them keeps leadership", strings.Join(preferred, ", ")))
+		s.AddNote(console.NoteSeveralPreferred, fmt.Sprintf("several nodes are preferred as master (%s): any of them keeps leadership", strings.Join(preferred, ", ")))
 	}
 	if name := n.cfg.Store.Preferred; namesNoMember(name, st.Table) {
-		s.Notes = append(s.Notes, fmt.Sprintf("the preferred master %s is not a member of the cluster: set store.preferred to the name of a member", name))
+		s.AddNote(console.NotePreferredUnknown, fmt.Sprintf("the preferred master %s is not a member of the cluster: set store.preferred to the name of a member", name))
 	}
 	for _, name := range suspended {
-		s.Notes = append(s.Notes, fmt.Sprintf("an operator has transferred leadership away from the preferred master: to return it, run 'quorate cluster transfer %s'", name))
+		s.AddNote(console.NotePreferenceSuspended, fmt.Sprintf("an operator has transferred leadership away from the preferred master: to return it, run 'quorate cluster transfer %s'", name))
 	}
 	if delay := n.preferenceDelay.Load(); delay != nil && *delay != "" {
-		s.Notes = append(s.Notes, "waiting to transfer leadership to the preferred master "+*delay)
+		s.AddNote(console.NotePreferenceDelayed, "waiting to transfer leadership to the preferred master "+*delay)
 	}
 }
 

@@ -209,7 +209,7 @@ func (n *Node) leaveToProtected(ctx context.Context, st *replica.Status) {
 func (n *Node) addProtections(s *console.Status) {
 	s.Requires = n.required()
 	if lifted := protection.In(protection.Lifted, n.store.Record); len(lifted) > 0 {
-		s.Notes = append(s.Notes, fmt.Sprintf("an operator has lifted the requirement of %s: remove them from the nodes, or run 'quorate cluster lift --undo'", lifted))
+		s.AddNote(console.NoteProtectionLifted, fmt.Sprintf("an operator has lifted the requirement of %s: remove them from the nodes, or run 'quorate cluster lift --undo'", lifted))
 	}
 	if err := n.checkProtections(); err != nil && s.Role != console.Failed && s.Role != console.Stopping {
 		s.Ready, s.Fault, s.Reason = false, true, err.Error()

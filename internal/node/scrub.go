@@ -168,7 +168,7 @@ func (n *Node) addIntegrity(s *console.Status, st *replica.Status) {
 	}
 	s.Damage = console.Damage{Problem: cmp.Or(d.Problem, st.Damage), Lost: d.Lost, Repairs: d.Repairs}
 	if d.Problem != "" {
-		s.Notes = append(s.Notes, "this node has damaged data: "+d.Problem)
+		s.AddNote(console.NoteDamaged, "this node has damaged data: "+d.Problem)
 	}
 	for i, m := range s.Members {
 		s.Members[i].Damaged = m.MemberName == st.MemberName && s.Damage.Problem != "" ||
@@ -177,6 +177,6 @@ func (n *Node) addIntegrity(s *console.Status, st *replica.Status) {
 			})
 	}
 	if s.Integrity = n.checks.get(); s.Integrity.Differs() {
-		s.Notes = append(s.Notes, s.Integrity.Verification.String())
+		s.AddNote(console.NoteReplicasDiffer, s.Integrity.Verification.String())
 	}
 }

@@ -315,13 +315,13 @@ func (f *standbySite) Status() console.Status {
 	out.Site.Unknown, out.Site.Undated = !out.Ready, !st.Dated()
 	copied, _ := os.ReadFile(f.copiedFile(disk.SeparatorsFile)) // most sites have none
 	if m := &f.cfg.Messaging; strings.Trim(string(copied), m.Virtual.PathSeparators) != "" && !m.SeparatorOff() {
-		out.Notes = append(out.Notes, fmt.Sprintf("this node would exit at its promotion, because it lacks the path separator %.20q of the primary site: add destinationPathSeparatorPlugin, and restart the node", copied))
+		out.AddNote(console.NoteStandbyUnsuited, fmt.Sprintf("this node would exit at its promotion, because it lacks the path separator %.20q of the primary site: add destinationPathSeparatorPlugin, and restart the node", copied))
 	}
 	if lacking := protection.In(protection.Required, f.follower.Record).Without(f.guard.Load().Protections()); len(lacking) > 0 {
-		out.Notes = append(out.Notes, fmt.Sprintf("this node would serve no clients after its promotion, because it lacks the %s that the primary site requires: add them to its configuration", lacking))
+		out.AddNote(console.NoteStandbyUnsuited, fmt.Sprintf("this node would serve no clients after its promotion, because it lacks the %s that the primary site requires: add them to its configuration", lacking))
 	}
 	if err := f.checkName(); err != nil {
-		out.Notes = append(out.Notes, err.Error())
+		out.AddNote(console.NoteStandbyUnsuited, err.Error())
 	}
 	f.mu.Lock()
 	out.Console = f.Node.mu.console

@@ -57,15 +57,23 @@ func (n *Node) checkOtherSite(ctx context.Context, others []standby.Leader, time
 		})
 	}
 	wg.Wait()
-	split := cmp.Or(notes...)
-	note := cmp.Or(split, untrustedSiteNote(others, errs))
+	note := siteNote{console.NoteSplitBrain, cmp.Or(notes...)}
+	if note.text == "" {
+		note = siteNote{console.NoteSiteUntrusted, untrustedSiteNote(others, errs)}
+	}
 	switch before := n.otherSiteNote.Swap(&note); {
 	case before != nil && *before == note:
-	case split != "":
-		n.log.Error("Split brain: " + note)
-	case note != "":
-		n.log.Warn("Cannot check the other site: " + note)
+	case note.code == console.NoteSplitBrain:
+		n.log.Error("Split brain: " + note.text)
+	case note.text != "":
+		n.log.Warn("Cannot check the other site: " + note.text)
 	}
+}
+
+// A siteNote is the result of the last check of the other site. Its text is empty if all is well.
+type siteNote struct {
+	code console.NoteCode
+	text string
 }
 
 // untrustedSiteNote returns a note if the other site runs, but this node has trusted none of its answers.

@@ -94,10 +94,10 @@ func (n *Node) leaveSlowDisk(ctx context.Context, st *replica.Status, d transfer
 func (n *Node) addSlowDisks(s *console.Status) {
 	for _, m := range s.Members {
 		if m.Slow {
-			s.Notes = append(s.Notes, fmt.Sprintf("the disk of %s is much slower than the others: a log write takes %d ms", m.MemberName, m.Flush/1000))
+			s.AddNote(console.NoteSlowDisk, fmt.Sprintf("the disk of %s is much slower than the others: a log write takes %d ms", m.MemberName, m.Flush/1000))
 		}
 	}
 	if delay := n.slowMasterDelay.Load(); delay != nil && *delay != "" {
-		s.Notes = append(s.Notes, "the master keeps leadership although its disk is slow: "+*delay)
+		s.AddNote(console.NoteSlowMaster, "the master keeps leadership although its disk is slow: "+*delay)
 	}
 }

@@ -55,7 +55,7 @@ func (n *Node) Status() console.Status {
 			s.Master = m.MemberName
 		}
 		if m.Diverged {
-			s.Notes = append(s.Notes, "the store of "+m.MemberName+" has diverged and may have confirmed messages that the cluster lacks: keep it, and see quorate store salvage --help")
+			s.AddNote(console.NoteDiverged, "the store of "+m.MemberName+" has diverged and may have confirmed messages that the cluster lacks: keep it, and see quorate store salvage --help")
 		}
 	}
 	for _, t := range n.cfg.Transports {
@@ -76,24 +76,32 @@ func (n *Node) Status() console.Status {
 	n.addReports(&s, &st)
 	s.Store = n.storeStatus()
 	s.Failovers = n.failovers()
-	if st.Unfit != "" && st.Unfit != s.Reason {
-		s.Notes = append(s.Notes, "this node is not eligible for election: "+st.Unfit)
-	}
-	s.Notes = append(s.Notes, n.memberNotes(&st)...)
+	addIneligibility(&s, &st)
+	n.addMemberNotes(&s, &st)
 	n.addKeys(&s, &st)
-	s.Notes = append(s.Notes, n.expiryNotes()...)
-	s.Notes = append(s.Notes, n.exposedQueueNotes()...)
+	n.addTLSNotes(&s)
+	n.addExposedQueues(&s)
 	n.addIntegrity(&s, &st)
 	n.addPreference(&s, &st)
 	n.addSlowDisks(&s)
 	n.addConfigMismatches(&s, &st)
-	if note := n.otherSiteNote.Load(); note != nil && *note != "" {
-		s.Notes = append(s.Notes, *note)
+	if note := n.otherSiteNote.Load(); note != nil && note.text != "" {
+		s.AddNote(note.code, note.text)
 	}
-	if st.Founded && quorumLost(st) {
-		s.Notes = append(s.Notes, fmt.Sprintf("no quorum: %d of %d nodes are needed, missing: %s", s.Quorum, s.Replicas, missingMembers(st)))
-	}
+	addLostQuorum(&s, &st)
 	return s
+}
+
+func addIneligibility(s *console.Status, st *replica.Status) {
+	if st.Unfit != "" && st.Unfit != s.Reason {
+		s.AddNote(console.NoteIneligible, "this node is not eligible for election: "+st.Unfit)
+	}
+}
+
+func addLostQuorum(s *console.Status, st *replica.Status) {
+	if st.Founded && quorumLost(*st) {
+		s.AddNote(console.NoteNoQuorum, fmt.Sprintf("no quorum: %d of %d nodes are needed, missing: %s", s.Quorum, s.Replicas, missingMembers(*st)))
+	}
 }
 
 func (n *Node) storeStatus() console.Store {

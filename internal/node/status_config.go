@@ -72,6 +72,6 @@ func (n *Node) addConfigMismatches(s *console.Status, st *replica.Status) {
 	}
 	slices.SortFunc(s.ConfigMismatches, func(a, b console.ConfigMismatch) int { return strings.Compare(a.Node, b.Node) })
 	for _, m := range s.ConfigMismatches {
-		s.Notes = append(s.Notes, fmt.Sprintf("the configurations of %s and %s differ, so a failover can change the broker's behaviour: %s", s.Node, m.Node, strings.Join(m.Parts, ", ")))
+		s.AddNote(console.NoteConfigDiffers, fmt.Sprintf("the configurations of %s and %s differ, so a failover can change the broker's behaviour: %s", s.Node, m.Node, strings.Join(m.Parts, ", ")))
 	}
 }

@@ -27,12 +27,12 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	case ports != "" && (!serving || n.edge.Load() != nil):
 		s.Ready, s.Fault, s.Reason = false, true, ports
 		if discovery != "" {
-			s.Notes = append(s.Notes, discovery)
+			s.AddNote(console.NoteDiscovery, discovery)
 		}
 	case serving && n.lacksPermissions():
 		s.Ready, s.Fault, s.Reason = false, true, errNoPermissions.Error()
 	case discovery != "" && s.Ready:
-		s.Notes = append(s.Notes, discovery)
+		s.AddNote(console.NoteDiscovery, discovery)
 	case discovery != "":
 		s.Fault, s.Reason = true, discovery
 	case !s.Ready && st.Unfit != "" && st.Leader == 0:
@@ -45,7 +45,7 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 		}
 	}
 	if len(n.cfg.Transports) == 0 {
-		s.Notes = append(s.Notes, noConnector) // the node serves only its bridges
+		s.AddNote(console.NoteNoConnector, noConnector) // the node serves only its bridges
 	}
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"crypto/tls"
 
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
@@ -26,15 +27,18 @@ func (n *Node) certificates() (all []*sslcontext.Context) {
 	return all
 }
 
-// expiryNotes returns status notes for certificates and revocation lists that have expired or
-// expire soon.
-func (n *Node) expiryNotes() (notes []string) {
+// addTLSNotes adds status notes for certificates and revocation lists that have expired,
+// expire soon or have another problem.
+func (n *Node) addTLSNotes(s *console.Status) {
 	for _, c := range n.certificates() {
 		for _, r := range c.Remarks(n.env.Now()) {
-			notes = append(notes, r.String())
+			code := console.NoteTLSFile
+			if r.Expiry {
+				code = console.NoteCertificateExpiry
+			}
+			s.AddNote(code, r.String())
 		}
 	}
-	return notes
 }
 
 // zkTLS returns the TLS configuration for ZooKeeper connections, or nil if they are not encrypted.

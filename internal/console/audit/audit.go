@@ -23,12 +23,19 @@ import (
 	"github.com/quorate/quorate/internal/base/logging"
 )
 
+// The values of Record.What that are not changes. They are stored in the log, so they cannot change.
+const (
+	Login        = "login"
+	LoginRefused = "login refused"
+	Logout       = "logout"
+)
+
 // A Record is one line of the audit log.
 type Record struct {
 	Time     time.Time `json:"time"`
 	User     string    `json:"user"`
 	Source   string    `json:"source"`
-	What     string    `json:"what"` // the action: "login", "login refused" or a console operation
+	What     string    `json:"what"` // the action: Login, LoginRefused, Logout or a console operation
 	Protocol string    `json:"protocol,omitempty"`
 	On       string    `json:"on,omitempty"`     // the object of the action
 	Result   string    `json:"result,omitempty"` // what the action did, such as the messages that a transfer has discarded

@@ -19,14 +19,14 @@ type AuditSearch struct {
 }
 
 func isLogin(r *audit.Record) bool {
-	return r.What == "login" || r.What == "login refused" || r.What == "logout"
+	return r.What == audit.Login || r.What == audit.LoginRefused || r.What == audit.Logout
 }
 
 var auditKinds = map[string]func(*audit.Record) bool{
 	"":         func(*audit.Record) bool { return true },
 	"changes":  func(r *audit.Record) bool { return !isLogin(r) },
 	"logins":   isLogin,
-	"failures": func(r *audit.Record) bool { return r.Error != "" || r.What == "login refused" },
+	"failures": func(r *audit.Record) bool { return r.Error != "" || r.What == audit.LoginRefused },
 }
 
 // CheckAuditSearch returns an error if the search is invalid, or if the user may not read the audit log.

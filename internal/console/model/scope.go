@@ -2,8 +2,6 @@ package model
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
@@ -24,9 +22,8 @@ func (m *Model) Serving() (*master.Scope, error) {
 // Status returns the node's status. It omits the names of queues, unless the user may read them all.
 func (m *Model) Status() console.Status {
 	st := m.Node.Status()
-	isExposure := func(note string) bool { return strings.HasPrefix(note, console.ExposedQueuesNote) }
-	if slices.ContainsFunc(st.Notes, isExposure) && !reachesAll(m.principal, access.Read) {
-		st.Notes = slices.DeleteFunc(slices.Clone(st.Notes), isExposure)
+	if st.HasNote(console.NoteExposedQueues) && !reachesAll(m.principal, access.Read) {
+		st.RemoveNotes(console.NoteExposedQueues)
 	}
 	return st
 }

@@ -41,7 +41,7 @@ func TestPagesExplainAnOutage(t *testing.T) {
 	s.Adjust(func(st *console.Status) {
 		st.Role, st.Ready, st.Master, st.Reason = console.Electing, false, "", "2 of 3 nodes are needed, missing: node1:61619, node3:61619"
 		st.Members = []console.Member{{MemberName: "node1:61619"}, {MemberName: "node2:61619", Up: true, Role: console.Electing}, {MemberName: "node3:61619"}}
-		st.Notes = []string{"no quorum: " + st.Reason}
+		st.Notes, st.NoteCodes = []string{"no quorum: " + st.Reason}, []console.NoteCode{console.NoteNoQuorum}
 	})
 	eachView(page, func() {
 		page.See(".alert.outage", "Clients cannot send or receive")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/audit"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/security/access"
 )
@@ -97,7 +98,7 @@ func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 			return cachedLogin{}, errLogin
 		}
 		if !s.logins.add(id, k, now) {
-			s.cfg.Model.Changed(console.Change{User: k.user.Name, Source: r.RemoteAddr, Do: "login", On: "console"})
+			s.cfg.Model.Changed(console.Change{User: k.user.Name, Source: r.RemoteAddr, Do: audit.Login, On: "console"})
 		}
 	}
 	if k.user.OfBroker {
@@ -122,7 +123,7 @@ func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, ca
 		args = append(args, "error", no.By)
 	}
 	s.cfg.Logger.Warn("Login refused", args...)
-	s.cfg.Model.Changed(console.Change{User: name, Source: r.RemoteAddr, Do: "login refused", On: "console"})
+	s.cfg.Model.Changed(console.Change{User: name, Source: r.RemoteAddr, Do: audit.LoginRefused, On: "console"})
 	timer := time.NewTimer(time.Until(started.Add(s.logins.failures.Add(r.RemoteAddr, started))))
 	defer timer.Stop()
 	select {

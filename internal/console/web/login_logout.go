@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/audit"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -62,7 +63,7 @@ func (s *Server) logOut(w http.ResponseWriter, r *http.Request) {
 	}
 	if name, password, given := credentials(r); given {
 		if k := s.logins.remove(loginID(r, name, password)); k != nil {
-			s.cfg.Model.Changed(console.Change{User: k.user.Name, Source: r.RemoteAddr, Do: "logout", On: "console"})
+			s.cfg.Model.Changed(console.Change{User: k.user.Name, Source: r.RemoteAddr, Do: audit.Logout, On: "console"})
 		}
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -52,7 +52,10 @@ func (e *FileError) Error() string { return fmt.Sprintf("%s %s: %v", e.Setting, 
 func (e *FileError) Unwrap() error { return e.Err }
 
 // A Remark is a warning about a file that is still usable.
-type Remark struct{ Setting, Path, Text string }
+type Remark struct {
+	Setting, Path, Text string
+	Expiry              bool // a certificate of the key store has expired, or expires soon
+}
 
 // String returns the attribute, the path and the warning.
 func (r Remark) String() string { return fmt.Sprintf("%s %s: %s", r.Setting, r.Path, r.Text) }
@@ -93,7 +96,7 @@ func (c *Context) Remarks(now time.Time) []Remark {
 		return all
 	}
 	if err := c.CheckAsPeer(c.host); err != nil {
-		all = append(all, Remark{KeyStore, c.settings.KeyStore.Path, "other nodes with the same trustStore will reject this node's certificate: " + err.Error()})
+		all = append(all, Remark{Setting: KeyStore, Path: c.settings.KeyStore.Path, Text: "other nodes with the same trustStore will reject this node's certificate: " + err.Error()})
 	}
 	return all
 }

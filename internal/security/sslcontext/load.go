@@ -113,10 +113,10 @@ func (m *material) loadTrusted(data []byte, f File) error {
 		if left != nil || truncatedOrOther {
 			return errors.Join(append([]error{errors.New(none)}, left...)...)
 		}
-		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, none + ", so every certificate is rejected"})
+		m.skipped = append(m.skipped, Remark{Setting: TrustStore, Path: f.Path, Text: none + ", so every certificate is rejected"})
 	}
 	for _, err := range left {
-		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, err.Error() + "; the certificate is ignored"})
+		m.skipped = append(m.skipped, Remark{Setting: TrustStore, Path: f.Path, Text: err.Error() + "; the certificate is ignored"})
 	}
 	m.trusted = trusted
 	for _, c := range trusted {
@@ -133,13 +133,14 @@ func (m *material) trusts(c *x509.Certificate) bool { return slices.ContainsFunc
 // expired revocation lists.
 func (m *material) expiryWarnings(s *Settings, now time.Time) (out []Remark) {
 	for i := range m.certificates {
-		if text := validityWarning(m.certificates[i].Leaf, now); text != "" {
-			out = append(out, Remark{KeyStore, s.KeyStore.Path, text})
+		leaf := m.certificates[i].Leaf
+		if text := validityWarning(leaf, now); text != "" {
+			out = append(out, Remark{Setting: KeyStore, Path: s.KeyStore.Path, Text: text, Expiry: !now.Before(leaf.NotBefore)})
 		}
 	}
 	if m.revoked != nil {
 		for _, text := range m.revoked.expiryWarnings(now) {
-			out = append(out, Remark{CRLPath, s.Revoked, text})
+			out = append(out, Remark{Setting: CRLPath, Path: s.Revoked, Text: text})
 		}
 	}
 	return out

@@ -102,7 +102,8 @@ function integrity({ scrubbed, scrubDamaged, verification, attempt }, problem) {
 
 /** Returns the warnings that no alert shows. */
 function worries(s, o) {
-  const inAlert = (w) => s.alerts?.some((a) => a.severe) && (w === s.reason || w.startsWith("no quorum"));
+  const noQuorum = s.notes?.[s.noteCodes?.indexOf("noQuorum")];
+  const inAlert = (w) => s.alerts?.some((a) => a.severe) && (w === s.reason || w === noQuorum);
   return [
     ...(s.ready ? [] : [s.reason]), ...(s.notes ?? []),
     ...(s.members ?? []).filter((m) => m.obstacle && m.seat !== s.node).map((m) => `${m.seat} cannot catch up: ${m.obstacle}`),
