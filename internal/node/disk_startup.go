@@ -2,13 +2,13 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"time"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
@@ -59,8 +59,7 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 // refusing answers every request with an error. Commands take a missing route for an earlier version.
 func refusing(why error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = json.NewEncoder(w).Encode(api.Problem{Error: why.Error()}) // an error means that the client has disconnected
+		api.WriteProblem(w, broker.Errorf(broker.KindNotMaster, "", "%v", why), nil)
 	}
 }
 

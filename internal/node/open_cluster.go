@@ -3,12 +3,12 @@ package node
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
@@ -73,10 +73,8 @@ func tokenless(self func() string, h http.Handler) http.Handler {
 		case path == "/members", slices.ContainsFunc(tokenlessPaths, func(p string) bool { return strings.HasPrefix(path+"/", p+"/") }):
 			h.ServeHTTP(w, r)
 		default:
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(http.StatusForbidden)
-			text := fmt.Sprintf("%.100q is forwarded only when all nodes have been upgraded: use the console or the commands on the machine of %s", path, self())
-			_ = json.NewEncoder(w).Encode(api.Problem{Error: text}) // the other node reports a broken stream
+			api.WriteProblem(w, broker.Errorf(broker.KindSecurity, "",
+				"%.100q is forwarded only when all nodes have been upgraded: use the console or the commands on the machine of %s", path, self()), nil)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
@@ -234,6 +235,8 @@ func (rb *recycleBin) discardVia(ctx context.Context, op string, v volume, copie
 			rb.master.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
 		} else if !toBin && !review.Force {
 			return broker.Errorf(broker.KindResourceLimit, op, "nothing was changed, because "+wording.BinRefuses+" the %d messages: %v%s", v.messages, err, review.forceHint("destroys them"))
+		} else if !toBin && review.DryRun {
+			review.Loss = fmt.Sprintf("the bin cannot keep the %d messages: %v", v.messages, err)
 		}
 	}
 	if err := review.proceed(v.messages, !toBin); err != nil {

@@ -27,6 +27,7 @@ type Review struct {
 	Permanent bool   // the messages are destroyed
 	Cause     string // why the first message of Change.Left was skipped
 	Creates   string // the queue that a move or copy creates, if any
+	Loss      string // why the bin cannot keep the messages of a forced dry run
 
 	// The following fields have the effect of a purge, removal or deletion, even of one that has failed.
 	Taken int      // messages
@@ -35,6 +36,7 @@ type Review struct {
 	PreviousDue time.Time // of the job that Reschedule has changed
 
 	taking sync.Mutex // guards Taken and Bin while RemoveJobs removes several jobs at once
+	hints  sync.Map   // the keys are the results of forceHint
 
 	client  bool // a client made the request, so it cannot be forced
 	owner   bool // see localConn.reviewed
@@ -46,7 +48,20 @@ func (v *Review) forceHint(effect string) string {
 	if v.client {
 		return ""
 	}
-	return "; --force (force=true in the API) " + effect
+	hint := "; --force (force=true in the API) " + effect
+	v.hints.Store(hint, nil)
+	return hint
+}
+
+// HintIn returns the advice to force the request that the broker has put into an error's text or into Cause. It
+// returns "" if forcing does not help.
+func (v *Review) HintIn(text string) string {
+	for hint := range v.hints.Range {
+		if strings.Contains(text, hint.(string)) {
+			return hint.(string)
+		}
+	}
+	return ""
 }
 
 // mayDestroy reports whether the request may destroy the messages that the bin cannot keep.

@@ -42,8 +42,8 @@ func binJob(ctx context.Context, op string, b *store.Batch, j *store.Job, bin st
 		header = m.AppendHeader(nil)
 	}
 	if header == nil || len(header) > store.MaxHeader {
-		if !ReviewOf(ctx).mayDestroy() {
-			return broker.Errorf(broker.KindResourceLimit, op, "the header of %s is damaged or "+wording.TooLongForBin+": --force destroys the job", jobName(j.ID))
+		if review := ReviewOf(ctx); !review.mayDestroy() {
+			return broker.Errorf(broker.KindResourceLimit, op, "the header of %s is damaged or "+wording.TooLongForBin+"%s", jobName(j.ID), review.forceHint("destroys the job"))
 		}
 		b.Unschedule(j.ID)
 		return nil

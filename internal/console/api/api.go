@@ -53,14 +53,9 @@ func Handler() http.Handler {
 	}
 	mux.HandleFunc("GET "+prefix+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, document()) })
 	mux.HandleFunc(prefix+"/", func(w http.ResponseWriter, req *http.Request) {
-		writeJSON(w, http.StatusNotFound, Problem{fmt.Sprintf("no route for %s %s: see %s/openapi.json", req.Method, req.URL.Path, prefix)})
+		WriteProblem(w, fmt.Errorf("%w for %s %s: see %s/openapi.json", model.ErrNoRoute, req.Method, req.URL.Path, prefix), nil)
 	})
 	return mux
-}
-
-// A Problem is the response to a failed request.
-type Problem struct {
-	Error string `json:"error"`
 }
 
 // A call is a request that is being handled.
@@ -102,13 +97,8 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 		err = c.s.Attempt(e.Do, e.On, run)
 	}
 	switch {
-	case err != nil && out != nil: // the operation partly succeeded
-		writeJSON(w, model.Status(err), struct {
-			Problem
-			Done any `json:"done"`
-		}{Problem{err.Error()}, out})
 	case err != nil:
-		writeJSON(w, model.Status(err), Problem{err.Error()})
+		WriteProblem(w, err, out)
 	case out == nil:
 		w.WriteHeader(http.StatusNoContent)
 	case out == any(streamed{}):
@@ -182,6 +172,10 @@ func (c *call) readWith(decode func(io.Reader, any) error, limit int64, v any) e
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)
 	}
 	if err := decode(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)), v); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			field, _, _ := strings.Cut(wrong.Field, ".")
+			err = model.InField(field, err)
+		}
 		return fmt.Errorf("%w: invalid request body: %w", model.ErrBad, err)
 	}
 	return nil
@@ -203,7 +197,7 @@ func (c *call) number(name string, maxValue int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 || n > maxValue {
-		return 0, fmt.Errorf("%w: %s=%q must be an integer from 0 to %d", model.ErrBad, name, text, maxValue)
+		return 0, model.BadField(name, "%s=%q must be an integer from 0 to %d", name, text, maxValue)
 	}
 	return n, nil
 }

@@ -26,7 +26,7 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, m
 	if hasTarget {
 		to, err := message.ParseDestination(s.To)
 		if err != nil {
-			return nil, fmt.Errorf("%w: invalid field \"to\": %w", model.ErrBad, err)
+			return nil, model.BadField("to", "invalid field \"to\": %w", err)
 		}
 		if err := c.checkNoPattern(c.s.Typed(to)); err != nil {
 			return nil, err
@@ -35,7 +35,7 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, m
 		return Change(done), err
 	}
 	if s.To != "" {
-		return nil, fmt.Errorf("%w: the field \"to\" is allowed only for move and copy", model.ErrBad)
+		return nil, model.BadField("to", "the field \"to\" is allowed only for move and copy")
 	}
 	done, err = inPlace(c.Context(), c.PathValue("name"), sel)
 	return Change(done), err
@@ -49,7 +49,7 @@ func (c *call) checkNoPattern(to message.Destination) error {
 		return err
 	}
 	if _, exists := b.Destination(to); !exists {
-		return fmt.Errorf("%w: %s has a wildcard: name one queue or topic", model.ErrBad, to)
+		return model.BadField("to", "%s has a wildcard: name one queue or topic", to)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (s *Selection) selection() (master.Selection, error) {
 		return master.Selection{}, fmt.Errorf("%w: specify either places, id, selector or deadLetterGroup, or \"all\": true", model.ErrBad)
 	}
 	if s.Most < 0 {
-		return master.Selection{}, fmt.Errorf("%w: the field \"most\" must not be negative", model.ErrBad)
+		return master.Selection{}, model.BadField("most", "the field \"most\" must not be negative")
 	}
 	sel := master.Selection{ID: s.ID, Selector: s.Selector, UpTo: master.Place(s.UpTo), Most: s.Most, DeadLetterGroup: s.DeadLetterGroup}
 	for _, p := range s.Places {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -49,11 +48,11 @@ func (c *call) historyQuery() (q history.Query, err error) {
 	}
 	for name, t := range map[string]*time.Time{"from": &q.From, "until": &q.Until} {
 		if text := c.FormValue(name); text != "" && t.UnmarshalText([]byte(text)) != nil {
-			return q, fmt.Errorf("%w: %s=%.100q must be a time in RFC 3339, such as 2030-01-31T12:00:00Z", model.ErrBad, name, text)
+			return q, model.BadField(name, "%s=%.100q must be a time in RFC 3339, such as 2030-01-31T12:00:00Z", name, text)
 		}
 	}
 	if q.After, err = history.ParseCursor(c.FormValue("after")); err != nil {
-		return q, fmt.Errorf("%w: %w", model.ErrBad, err)
+		return q, model.BadField("after", "%w", err)
 	}
 	q.Limit, err = c.number("limit", model.LongestPage)
 	q.Limit = cmp.Or(q.Limit, model.StandardPage)
@@ -64,7 +63,7 @@ func checkPeriod(from, until time.Time) error {
 	if until.IsZero() || from.Before(until) {
 		return nil
 	}
-	return fmt.Errorf("%w: the period ends at %s, which is not after its beginning at %s", model.ErrBad, until.Format(time.RFC3339), from.Format(time.RFC3339))
+	return model.BadField("until", "the period ends at %s, which is not after its beginning at %s", until.Format(time.RFC3339), from.Format(time.RFC3339))
 }
 
 // fillConsumed is fill for a page of the history.

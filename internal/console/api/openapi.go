@@ -60,7 +60,7 @@ A list of consumed messages is complete only if none of its pages has "gaps". To
 
 A request for dead letter groups reads one section of a queue. Repeat it with "next" as "after" and the same "upTo", and add up "messages" for each "id". The sums are lower bounds if a section had more groups than "limit". An "id" stays valid after a change of master.
 
-A failure has the status 400 (invalid request), 401 (wrong login), 403 (not permitted), 404 (not found), 409 (in use, or another failure), 410 (log entries no longer available), 503 (no master, unknown outcome, or too many connections) or 507 (resource limit). If an operation on messages fails, "done" has its result up to the failure.`
+A failure has the status 400 (invalid request), 401 (wrong login), 403 (not permitted), 404 (not found), 409 (in use, or another failure), 410 (log entries no longer available), 503 (no master, unknown outcome, or too many connections) or 507 (resource limit). Decide by its "code" and not by the text in "error", which may change. "field" names the field or parameter at fault, and "forcible" says that force=true overcomes the refusal. If an operation on messages fails, "done" has its result up to the failure.`
 
 const valueConventions = `A whole number is an int, or a long if an int is too small. Any other number is a double. An object gives the type: {"byte":1}, {"short":1}, {"long":1}, {"float":1.5}, {"double":2}, {"char":"a"}, {"bytes":"Base64"} or {"map":{}}. Such a number may also be a string, as in {"double":"NaN"}.`
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
@@ -68,6 +69,18 @@ type Preview struct {
 	Permanent bool   `json:"permanent"`         // the messages would be destroyed
 	Cause     string `json:"cause,omitempty"`   // why messages would be left
 	Creates   string `json:"creates,omitempty"` // the queue that a move or copy would create
+
+	Forcible bool   `json:"forcible,omitempty"` // force=true also processes messages that would be left
+	Detail   string `json:"detail,omitempty"`   // with Forcible: Cause without the advice to force
+	Loss     string `json:"loss,omitempty"`     // with force=true: why the bin cannot keep the messages
+}
+
+func previewOf(review *master.Review) Preview {
+	p := Preview{Expected: Change(review.Expected), Permanent: review.Permanent, Cause: review.Cause, Creates: review.Creates, Loss: review.Loss}
+	if hint := review.HintIn(p.Cause); hint != "" {
+		p.Forcible, p.Detail = true, strings.ReplaceAll(p.Cause, hint, "")
+	}
+	return p
 }
 
 // String describes the preview in one line.
@@ -99,7 +112,8 @@ func withPreviews(all []route) []route {
 		run := func(c *call, review *master.Review) (any, error) {
 			review.Force = c.forced()
 			c.Request = c.WithContext(master.WithReview(c.Context(), review))
-			return r.do(c)
+			result, err := r.do(c)
+			return result, markForcible(err, review)
 		}
 		all[i].do = func(c *call) (any, error) { return run(c, new(master.Review)) }
 		if slices.Contains(removing, r.method+" "+r.path) {
@@ -114,7 +128,7 @@ func withPreviews(all []route) []route {
 			if _, err := run(c, &review); !errors.Is(err, master.ErrDryRun) {
 				return nil, err
 			}
-			return Preview{Change(review.Expected), review.Permanent, review.Cause, review.Creates}, nil
+			return previewOf(&review), nil
 		}})
 	}
 	return append(all, previews...)

@@ -330,10 +330,10 @@ func reschedule(c *call) (any, error) {
 		return nil, err
 	}
 	if t.At.IsZero() {
-		return nil, fmt.Errorf("%w: the field \"at\" is required", model.ErrBad)
+		return nil, model.BadField("at", "the field \"at\" is required")
 	}
 	if t.At.Before(c.s.Now().Add(-recentPast)) && !c.forced() {
-		return nil, fmt.Errorf("%w: %s has passed, so the message would be delivered at once: to do that, give the current time", model.ErrBad, t.At.Format(time.RFC3339))
+		return nil, model.BadField("at", "%s has passed, so the message would be delivered at once: to do that, give the current time", t.At.Format(time.RFC3339))
 	}
 	var review master.Review
 	if err := c.s.Reschedule(master.WithReview(c.Context(), &review), c.PathValue("id"), t.At); err != nil {

@@ -84,7 +84,7 @@ func searchMessages(c *call) (any, error) {
 		return f.Destination().Kind == message.Queue && wildcard.Match(pattern, f.Destination().Name)
 	})
 	if len(found) == 0 && first == "" && pattern != ">" {
-		return nil, fmt.Errorf("%w: no queue matches %q; * stands for one part of a name between dots, and > for the rest", model.ErrMissing, pattern)
+		return nil, model.InField("queues", fmt.Errorf("%w: no queue matches %q; * stands for one part of a name between dots, and > for the rest", model.ErrMissing, pattern))
 	}
 	var names []string
 	for _, f := range found {
@@ -151,7 +151,7 @@ func parseSearchCursor(cursor string) (queue string, place master.Place, err err
 	encoded, rest, ok := strings.Cut(cursor, ".")
 	name, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || !ok && cursor != "" {
-		return "", "", fmt.Errorf("%w: after=%.100q must be the field \"next\" of an earlier search", model.ErrBad, cursor)
+		return "", "", model.BadField("after", "after=%.100q must be the field \"next\" of an earlier search", cursor)
 	}
 	return string(name), master.Place(rest), nil
 }

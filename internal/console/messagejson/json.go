@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/java"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console/model"
 )
 
 // bodyPart is the size of the parts in which a long body is encoded. It needs no padding in Base64.
@@ -99,9 +101,24 @@ func explain(err error) error {
 		return fmt.Errorf("invalid JSON: %w", e.Err)
 	}
 	e, ok := errors.AsType[*json.SemanticError](err)
-	switch {
-	case !ok:
+	if !ok {
 		return err
+	}
+	return model.InField(fieldOf(e.JSONPointer), explainValue(e))
+}
+
+// fieldOf returns the field of a message that p points into, or "". In a list of messages, p begins with an index.
+func fieldOf(p jsontext.Pointer) string {
+	for token := range p.Tokens() {
+		if _, err := strconv.Atoi(token); err != nil {
+			return broker.Clip(token)
+		}
+	}
+	return ""
+}
+
+func explainValue(e *json.SemanticError) error {
+	switch {
 	case errors.Is(e.Err, json.ErrUnknownName):
 		return fmt.Errorf("unknown field %s", pathOf(e.JSONPointer))
 	case e.JSONPointer == "":

@@ -35,7 +35,7 @@ func (n *NewMessage) Decode(now time.Time, user string) (*message.Message, error
 	if _, err := wire.AppendProperties(nil, nil, w.Verbatim); err != nil {
 		return nil, fmt.Errorf(`"exact" has invalid properties: %w`, err)
 	}
-	if err := cmp.Or(n.setTexts(m), n.setDelivery(m), n.setProperties(m), n.setBody(m, &w)); err != nil {
+	if err := cmp.Or(n.setTexts(m), n.setDelivery(m), model.InField("properties", n.setProperties(m)), n.setBody(m, &w)); err != nil {
 		return nil, err
 	}
 	if sent, given := millis(n.Sent, n.Exact.Sent); given {
@@ -72,7 +72,7 @@ func (n *NewMessage) setTexts(m *message.Message) (err error) {
 func (n *NewMessage) setDelivery(m *message.Message) error {
 	if n.Priority != nil {
 		if err := model.SetHeader(m, "JMSPriority", *n.Priority); err != nil {
-			return err
+			return model.InField("priority", err)
 		}
 	}
 	if n.TimeToLive != nil {

@@ -122,7 +122,7 @@ func (fn bulkOp) complete(ctx context.Context, b *master.Scope) (master.Change, 
 	case err != nil && c.Done > 0: // report partial progress: repeating a copy would duplicate these messages
 		err = fmt.Errorf("%w; messages processed before the error: %d", err, c.Done)
 	case err == nil && c.Busy+c.Left > 0:
-		err = fmt.Errorf("%w: %d processed%s", ErrIncomplete, c.Done, Skipped(c, review.Cause))
+		err = incompleteError{c.Done, Skipped(c, review.Cause)}
 	}
 	return c, err
 }
@@ -141,7 +141,7 @@ func Skipped(c master.Change, cause string) (text string) {
 func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *master.Selection, to string, fn bulkOp) (c master.Change, err error) {
 	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) (err error) {
 		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
-			return fmt.Errorf("%w: the selector %q is blank", ErrBad, sel.Selector)
+			return BadField("selector", "the selector %q is blank", sel.Selector)
 		}
 		c, err = fn.complete(ctx, b)
 		return err
@@ -160,7 +160,8 @@ func (s *Session) Remove(ctx context.Context, name string, sel master.Selection)
 func (s *Session) Move(ctx context.Context, name string, sel master.Selection, to message.Destination) (master.Change, error) {
 	to = s.Typed(to)
 	return s.runBulkOp(ctx, "move messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *master.Scope) (master.Change, error) {
-		return b.Move(s.withUser(ctx), name, sel, to)
+		c, err := b.Move(s.withUser(ctx), name, sel, to)
+		return c, blameTarget(b, name, to, err)
 	})
 }
 
@@ -169,11 +170,26 @@ func (s *Session) Copy(ctx context.Context, name string, sel master.Selection, t
 	to = s.Typed(to)
 	return s.runBulkOp(ctx, "copy messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *master.Scope) (master.Change, error) {
 		if to == queue(name) { // copying a queue to itself would duplicate its messages
-			return master.Change{}, fmt.Errorf("%w: the source and the target are both %s", ErrBad, to)
+			return master.Change{}, BadField("to", "the source and the target are both %s", to)
 		}
 		n, err := b.Copy(s.withUser(ctx), name, sel, to)
-		return master.Change{Done: n}, err
+		return master.Change{Done: n}, blameTarget(b, name, to, err)
 	})
+}
+
+// blameTarget attributes the error of a move or copy to the field "to", if the target has caused it.
+func blameTarget(b *master.Scope, source string, to message.Destination, err error) error {
+	switch broker.KindOf(err) {
+	case broker.KindInvalidArgument:
+		if to == queue(source) {
+			return InField("to", err)
+		}
+	case broker.KindInvalidDestination:
+		if _, exists := b.Destination(queue(source)); exists {
+			return InField("to", err)
+		}
+	}
+	return err
 }
 
 // Retry moves messages from a dead letter queue back to their original destinations.
@@ -274,13 +290,20 @@ func (s *Session) Subscribe(ctx context.Context, sub store.Subscription) error {
 	return s.onMaster(Admin, "create subscription", describeSubscription(sub.Client, sub.Name), func(b *master.Scope) error {
 		switch {
 		case strings.TrimSpace(sub.Client) == "":
-			return fmt.Errorf("%w: the client id is blank", ErrBad)
+			return BadField("client", "the client id is blank")
 		case strings.TrimSpace(sub.Name) == "":
-			return fmt.Errorf("%w: the name of the subscription is blank", ErrBad)
+			return BadField("name", "the name of the subscription is blank")
 		case topic.Kind != message.Topic:
-			return fmt.Errorf("%w: %s is not a topic", ErrBad, topic)
+			return BadField("topic", "%s is not a topic", topic)
 		}
-		return b.CreateDurable(ctx, sub)
+		switch err := b.CreateDurable(ctx, sub); broker.KindOf(err) {
+		case broker.KindInUse:
+			return InField("name", err)
+		case broker.KindInvalidDestination:
+			return InField("topic", err)
+		default:
+			return err
+		}
 	})
 }
 

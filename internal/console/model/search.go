@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -71,7 +70,7 @@ func (m *Model) sortedPage(s Search, sortable map[string]func(*master.Destinatio
 	order, descending := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
 	column, known := sortable[order]
 	if !known {
-		return nil, 0, fmt.Errorf("%w: cannot sort by %q: the columns are %s", ErrBad, order, strings.Join(slices.Sorted(maps.Keys(sortable)), ", "))
+		return nil, 0, BadField("sort", "cannot sort by %q: the columns are %s", order, strings.Join(slices.Sorted(maps.Keys(sortable)), ", "))
 	}
 	b, err := m.Serving()
 	if err != nil {

@@ -2,11 +2,11 @@ package web
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -43,7 +43,6 @@ func forwarded(m *model.Model, w http.ResponseWriter, r *http.Request) bool {
 	if stream == nil && (err == nil || optional) {
 		return false
 	}
-	status := model.Status(err)
 	if err == nil {
 		defer stream.Close()
 		if err = forward.Pass(w, r, stream); err == nil {
@@ -52,11 +51,9 @@ func forwarded(m *model.Model, w http.ResponseWriter, r *http.Request) bool {
 		if member == forward.Master || member == forward.Elected {
 			member = "the master"
 		}
-		status, err = http.StatusServiceUnavailable, fmt.Errorf("the connection to %s was lost before the answer arrived (%w): %s", member, err, model.UnknownOutcome)
+		err = broker.Errorf(broker.KindUnknown, "", "the connection to %s was lost before the answer arrived (%v): %s", member, err, model.UnknownOutcome)
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(api.Problem{Error: err.Error()}) // an error means that the client has disconnected
+	api.WriteProblem(w, err, nil)
 	return true
 }
 

@@ -2,9 +2,16 @@
 
 /** An answer that says why something was not done. */
 export class Refused extends Error {
-  constructor(message, status, done) {
+  /**
+   * @param {string} message
+   * @param {number} status
+   * @param {{code?: string, field?: string, done?: any}} [problem] the API's answer; a master of release 0.5 sends no code and no field
+   */
+  constructor(message, status, { code, field, done } = {}) {
     super(message);
     this.status = status;
+    this.code = code;
+    this.field = field;
     this.done = done;
   }
 }
@@ -61,8 +68,8 @@ export async function ask(method, path, { query = {}, body, repeatable } = {}) {
   if (r.status === 502 || r.status === 504) lost(); // from a load balancer
   if (!r.ok && r.headers.get("Content-Type")?.startsWith("text/plain")) throw new Refused((await r.text().catch(lost)).trim() || `${r.status} ${r.statusText}`, r.status);
   const answer = r.status === 204 ? null : await r.text().then((text) => JSON.parse(text, exact)).catch(() => undefined);
-  if (r.status === 404 && answer?.error?.startsWith("no route for")) throw new Refused("This is not available until the master is upgraded.", needsUpgrade);
-  if (!r.ok) throw new Refused(answer?.error ?? `${r.status} ${r.statusText}`, r.status, answer?.done);
+  if (answer?.code === "noRoute") throw new Refused("This is not available until the master is upgraded.", needsUpgrade);
+  if (!r.ok) throw new Refused(answer?.detail ?? answer?.error ?? `${r.status} ${r.statusText}`, r.status, answer ?? {});
   if (answer === undefined) lost();
   return answer;
 }
@@ -75,6 +82,6 @@ export const remove = (path, query) => ask("DELETE", path, { query });
 
 /** Runs an operation on messages. If it skips messages, the result has their counts and the explanation. */
 export const operate = (path, body, query) => ask("POST", path, { body, query }).catch((e) => {
-  if (e.message.startsWith("the operation is incomplete")) return { ...e.done, skipped: e.message.slice(e.message.indexOf(",")) };
+  if (e.code === "incomplete") return { ...e.done, skipped: e.message };
   throw e;
 });

@@ -3,7 +3,7 @@
 import { el } from "./dom.js";
 import { get } from "./api.js";
 import { count } from "./format.js";
-import { table } from "./table.js";
+import { loading, table } from "./table.js";
 
 /**
  * @typedef {object} Balance
@@ -42,7 +42,7 @@ export function balanceSection() {
     { label: "Counter", value: (r) => r.name },
     { label: "Messages", number: true, value: (r) => count(r.messages) },
     { label: "Meaning", value: (r) => r.meaning },
-  ], { key: (r) => r.name, empty: "Loading …" });
+  ], { key: (r) => r.name, empty: loading });
   const root = el("div", { class: "balance" }, el("h2", {}, "Balance ", el("small", {}, "enqueued = pending + all exits, since the last change of master")), rows.root);
 
   /** @param {Balance} balance */

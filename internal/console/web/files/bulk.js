@@ -4,7 +4,7 @@ import { clusterStatus, get, operate, post } from "./api.js";
 import { count, counted } from "./format.js";
 import { ask } from "./dialog.js";
 import { destinationLink, typedDestination } from "./names.js";
-import { Doubtful, sentence } from "./problem.js";
+import { Doubtful, Invalid, sentence } from "./problem.js";
 import { confirmRemoval } from "./removal.js";
 
 /** @typedef {import("./dialog.js").Say} Say */
@@ -67,7 +67,7 @@ async function inPortions(route, { selection, n, portion = n }, force, say) {
     }
     const last = most === n - done || part.done + part.left < most;
     done += part.done;
-    if (last) return { done, cause: part.skipped?.slice(2), fate: part };
+    if (last) return { done, cause: part.skipped, fate: part };
     if (part.left) portion = n; // skipped messages would fill the next portion again
   }
 }
@@ -101,7 +101,8 @@ export async function bulk(queue, operation, choose, say) {
   /** @type {import("./dialog.js").Submit} */
   async function toTarget({ kind, name }, { say, confirmed }) {
     const to = `${kind}://${name}`;
-    const { creates } = await post(["preview", ...route], { ...selection, to, most: 1 });
+    const { creates } = await post(["preview", ...route], { ...selection, to, most: 1 })
+      .catch((e) => Promise.reject(e.field === "to" ? new Invalid("name", e.message) : e));
     if (creates && !confirmed) throw new Doubtful("name", `${creates} does not exist`, "Create this queue");
     const target = typedDestination(kind, name);
     return { ...await run(`to ${target.kind}://${target.name}`, say, { to }), link: destinationLink(target) };

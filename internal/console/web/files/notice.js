@@ -3,6 +3,7 @@
 import { Refused } from "./api.js";
 import { moment } from "./format.js";
 import { sentence } from "./problem.js";
+import { loading } from "./table.js";
 
 /**
  * Says that a refresh has failed. The data of an earlier refresh stays, with its time.
@@ -13,7 +14,7 @@ import { sentence } from "./problem.js";
  */
 export function showFailure(notice, view, error, refreshed) {
   for (const placeholder of view.querySelectorAll(".empty")) {
-    if (placeholder.textContent === "Loading …") placeholder.textContent = "Not available.";
+    if (placeholder.textContent === loading) placeholder.textContent = "Not available.";
   }
   const explainedByAlert = !(error instanceof Refused) || error.status === 503 && document.querySelector(".alert.severe");
   const reason = explainedByAlert ? "This view cannot be loaded now." : sentence(error.message);

@@ -39,10 +39,11 @@ export async function confirmRemoval(title, { method, path, query = {}, body, ac
   const preview = () => call(method, ["preview", ...path], { query, body });
   const first = await preview().catch((e) => {
     if (e.status !== 507) throw e;
-    refusal = sentence(e.message.replace(/^.*?(?=the bin)/, ""));
+    refusal = "The bin cannot keep them.";
     query = { ...query, force: true };
     return preview();
   });
+  if (first.loss) refusal = sentence(first.loss);
   const fate = first.expected.done ? `${undoText(first.permanent, restorer)} ${first.permanent ? refusal : ""}` : "";
   text = `This removes ${counted(first.expected.done, "message")}. ${fate} ${text}`;
   if (!await ask(title, { text, action: first.permanent ? `${action} permanently` : action, danger: true })) return null;

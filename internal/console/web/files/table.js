@@ -1,5 +1,8 @@
 import { el, visible } from "./dom.js";
 
+/** The placeholder of a table that has no answer yet. */
+export const loading = "Loading …";
+
 /** @typedef {{label: string, value: (item: any) => any, cell?: (item: any) => Node, number?: boolean, nowrap?: boolean, sort?: string}} Column */
 
 const longest = 300; // characters of a cell
@@ -25,7 +28,7 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
     return el("th", { class: c.number && "number", scope: "col" }, label);
   });
   const body = el("tbody");
-  const nothing = el("p", { class: "empty" }, "Loading …"); // until the first answer, nobody knows whether the list is empty
+  const nothing = el("p", { class: "empty" }, loading); // until the first answer, nobody knows whether the list is empty
   const root = el("div", { class: "table" }, el("table", {}, el("thead", {}, el("tr", {}, ticks && el("th", { class: "tick" }, all), heads)), body), nothing);
   const rows = new Map();
 
@@ -74,7 +77,7 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
   function clear() {
     rows.clear();
     body.replaceChildren();
-    nothing.textContent = "Loading …";
+    nothing.textContent = loading;
     nothing.hidden = false;
   }
 

@@ -9,7 +9,7 @@ import { list } from "../list.js";
 import { contentColumns, messageList, sentColumn } from "../message_list.js";
 import { destinationLink, typedDestination } from "../names.js";
 import { orMissing } from "../parts.js";
-import { isForcible, sentence } from "../problem.js";
+import { sentence } from "../problem.js";
 import message from "./message.js";
 
 /** @typedef {{id: string, destination: string, scheduled?: boolean, client?: string, subscription?: string, how: string, role?: string, messages: number}} Entry */
@@ -33,19 +33,19 @@ function linkToOrigin(e) {
 async function restore(entry, say) {
   const route = ["bin", entry.id, "restore"];
   say(`Restoring ${counted(entry.messages, "message")} …`);
-  const { expected, cause = "" } = await post(["preview", ...route]);
+  const { expected, forcible, detail } = await post(["preview", ...route]);
   let force;
-  if (isForcible(cause)) {
+  if (forcible) {
     const [leave, all] = ["Leave them in the bin", "Restore them too"];
     const said = await ask(`Restore ${counted(entry.messages, "message")}?`, {
-      text: sentence(`${count(expected.left)} would stay in the bin, because ${cause}`), fields: [{ name: "rest", label: "These messages", options: [leave, all] }], action: "Restore",
+      text: sentence(`${count(expected.left)} would stay in the bin, because ${detail}`), fields: [{ name: "rest", label: "These messages", options: [leave, all] }], action: "Restore",
     });
     if (!said) return null;
     force = said.rest === all || undefined;
   }
   const { done, busy, left, skipped } = await operate(route, {}, { force });
   const amount = skipped ? `${count(done)} of ${counted(done + busy + left, "message")}` : counted(done, "message");
-  const text = skipped && `${sentence(skipped.slice(2))} The skipped messages stay in the bin.`;
+  const text = skipped && `${sentence(skipped)} The skipped messages stay in the bin.`;
   return { title: `Restored ${amount} to ${entry.scheduled ? "the schedule" : originOf(entry)}`, text, link: linkToOrigin(entry) };
 }
 
