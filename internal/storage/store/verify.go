@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"syscall"
@@ -162,6 +163,10 @@ type verifier struct {
 	findings   int
 	messages   uint64
 	bytes      uint64
+	measured   struct { // the shared body that sharedSize has read last
+		id   bodyID
+		size uint64
+	}
 }
 
 // scan is like the scan function but stops when v.ctx is canceled.
@@ -193,18 +198,20 @@ func (v *verifier) readTombstones() error {
 	})
 }
 
-// queues compares each queue's record with its messages.
+// queues compares each queue's record with its messages. It follows the order of the keys, so that
+// the queues of one block find that block in the cache.
 func (v *verifier) queues() error {
-	for id, q := range v.st.queues {
+	byHome := func(a, b *queue) int { return cmp.Compare(a.home, b.home) }
+	for _, q := range slices.SortedFunc(maps.Values(v.st.queues), byHome) {
 		if q.id > v.st.lastQueue {
-			v.report("queue %d %q: ID exceeds the last assigned ID %d", id, q.name, v.st.lastQueue)
+			v.report("queue %d %q: ID exceeds the last assigned ID %d", q.id, q.name, v.st.lastQueue)
 		}
 		depth, bytes, err := v.entries(q)
 		if err != nil {
 			return err
 		}
 		if depth != q.depth || bytes != q.bytes {
-			v.report("queue %d %q: found %d messages and %d bytes, but the queue record has %d and %d", id, q.name, depth, bytes, q.depth, q.bytes)
+			v.report("queue %d %q: found %d messages and %d bytes, but the queue record has %d and %d", q.id, q.name, depth, bytes, q.depth, q.bytes)
 		}
 		v.messages += depth
 		v.bytes += bytes
@@ -275,6 +282,7 @@ func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies iterator) e
 	return err
 }
 
+// sharedEntry checks that an entry has a reference to its body. queueRef checks the body itself.
 func (v *verifier) sharedEntry(id QueueID, p Pos, e *entryRecord) error {
 	if !v.homes[id].shared {
 		v.report("queue %d: message %s has a shared body, but the queue's shared flag is not set", id, p)
@@ -287,18 +295,23 @@ func (v *verifier) sharedEntry(id QueueID, p Pos, e *entryRecord) error {
 	if err != nil {
 		return err
 	}
-	if err := c.Close(); err != nil {
-		return err
-	}
-	return v.sharedSize(e.body, uint64(e.size))
+	return c.Close()
 }
 
+// sharedSize checks the size of a shared body. The references to a body are adjacent keys, so refs
+// reads the body once, however many queues have it.
 func (v *verifier) sharedSize(id bodyID, size uint64) error {
-	n, err := v.ix.visitChunks(v.db, id, math.MaxUint32, func([]byte) {})
-	if err == nil && n != size && !listsHole(v.db, appendBodyID([]byte{keyChunk}, id)) {
+	if id != v.measured.id {
+		n, err := v.ix.visitChunks(v.db, id, math.MaxUint32, func([]byte) {})
+		if err != nil {
+			return err
+		}
+		v.measured.id, v.measured.size = id, n
+	}
+	if n := v.measured.size; n != size && !listsHole(v.db, appendBodyID([]byte{keyChunk}, id)) {
 		v.report("body %d/%d has %d bytes, not %d", id.index, id.offset, n, size)
 	}
-	return err
+	return nil
 }
 
 // uploadSize checks the size of an upload. It ignores parts beyond the recorded count, because they
@@ -382,10 +395,18 @@ func (v *verifier) queueRef(id bodyID, r ref) error {
 	if err != nil {
 		return err
 	}
-	if e, err := decodeEntry(b); err != nil || !e.shared || e.body != id {
-		v.report("body %d/%d is referenced by message %s of queue %d, which has a different body", id.index, id.offset, p, q)
+	e, malformed := decodeEntry(b)
+	if err := c.Close(); err != nil {
+		return err
 	}
-	return c.Close()
+	if malformed != nil || !e.shared || e.body != id {
+		v.report("body %d/%d is referenced by message %s of queue %d, which has a different body", id.index, id.offset, p, q)
+		return nil
+	}
+	if owner := v.homes[q]; owner == nil || p.Seq <= owner.purged {
+		return nil // the entry only awaits the cleanup of its tombstone
+	}
+	return v.sharedSize(id, uint64(e.size))
 }
 
 // chunks finds shared bodies without references.

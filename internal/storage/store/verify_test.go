@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -39,6 +40,43 @@ func TestVerifyDetectsDamagedRecords(t *testing.T) {
 		}
 	})
 	x.expect(0)
+}
+
+// chunkCounter counts the reads of shared bodies.
+type chunkCounter struct {
+	indexReader
+	reads *int
+}
+
+func (c chunkCounter) Get(key []byte) ([]byte, io.Closer, error) {
+	v, closer, err := c.indexReader.Get(key)
+	if err == nil && key[0] == keyChunk {
+		*c.reads++
+	}
+	return v, closer, err
+}
+
+func TestVerifyReadsEachSharedBodyOnce(t *testing.T) {
+	const messages = 3
+	x := newRetainRig(t, memdisk.New())
+	x.limit.Store(0)
+	x.send(messages, x.a, x.b)
+	x.expect(0)
+	x.onWriter(func(ix *index) {
+		st, err := readState(ix.db)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		reads := 0
+		v := verifier{ctx: t.Context(), ix: ix, db: chunkCounter{ix.db, &reads}, w: t.Output(), st: &st, homes: st.homes()}
+		if err := errors.Join(v.queues(), v.refs()); err != nil || v.findings > 0 {
+			t.Errorf("%d problems, error %v", v.findings, err)
+		}
+		if reads != messages {
+			t.Errorf("%d reads of %d bodies", reads, messages)
+		}
+	})
 }
 
 func TestDamagedTableGivesAPlainError(t *testing.T) {
