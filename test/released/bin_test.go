@@ -43,3 +43,21 @@ func checkBin(s *scene) {
 	subscriber, id := subscribeBinned(s)
 	subscriber.consume(id, "published")
 }
+
+func writeVolatileBin(s *scene) {
+	c := s.stomp()
+	for _, how := range []string{"purge", "delete"} {
+		c.do("SEND", "non-persistent", "destination", s.queue("volatile."+how), "persistent", "false")
+		c.send(s.queue("volatile."+how), "persistent")
+		s.operator("queue", how, s.name("volatile."+how))
+	}
+}
+
+func checkVolatileBin(s *scene) {
+	for _, entry := range list[struct{ ID string }](s, "bin", "list", s.name("volatile.")) {
+		s.operator("bin", "restore", entry.ID)
+	}
+	c := s.stomp()
+	c.drain(s.queue("volatile.purge"), "non-persistent", "persistent")
+	c.drain(s.queue("volatile.delete"), "non-persistent", "persistent")
+}

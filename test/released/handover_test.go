@@ -21,11 +21,8 @@ const inHandover = "handover"
 func recordHandover(t *testing.T, release, binary, dir string) {
 	n, ctx := newCluster(t, release, binary, setupFor(release, binary, 3)), deadline(t)
 	n.cluster.Start()
-	n.Node = n.cluster.Master(ctx)
+	n.awaitMembers(t)
 	slaves := n.cluster.Others(n.Node)
-	for _, slave := range slaves {
-		n.cluster.Attached(ctx, slave, 0)
-	}
 	writeHandover(n.scene(t, inHandover))
 
 	ok(t, slaves[0].Pause()) // the master waits five seconds for this successor

@@ -1,10 +1,10 @@
 package released
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-const patience = time.Minute
+// patience only ends a test that hangs. The slowest step takes a few seconds on an idle machine.
+const patience = 5 * time.Minute
 
 const policies = `<destinationPolicy><policyMap><policyEntries>
 	<policyEntry queue="*.priorities" prioritizedMessages="true"/>
@@ -72,7 +74,9 @@ func deadline(t *testing.T) context.Context {
 	return ctx
 }
 
-func (n *node) store() string { return filepath.Join(n.Dir, "leveldb") }
+func storeOf(n *proc.Node) string { return filepath.Join(n.Dir, "leveldb") }
+
+func (n *node) store() string { return storeOf(n.Node) }
 
 func (n *node) start(t *testing.T) {
 	t.Helper()
@@ -88,6 +92,15 @@ func (n *node) start(t *testing.T) {
 	}
 	n.cluster.Start()
 	must(n.Log.Wait(deadline(t), mark, "Clients are accepted"))(t)
+}
+
+// awaitMembers waits until a master serves and all slaves have caught up. It makes n that master.
+func (n *node) awaitMembers(t *testing.T) {
+	ctx := deadline(t)
+	n.Node = n.cluster.Master(ctx)
+	for _, slave := range n.cluster.Others(n.Node) {
+		n.cluster.Attached(ctx, slave, 0)
+	}
 }
 
 func (n *node) stop(t *testing.T) {
@@ -128,8 +141,14 @@ func (n *node) wantRefusal(t *testing.T, text string, args ...string) {
 
 // try is like command, but returns an error with the output if the command fails.
 func (n *node) try(t *testing.T, args ...string) (string, error) {
+	binary := n.Binary
+	if binary == "" {
+		binary = must(proc.LabBinary())(t)
+	}
+	cmd := exec.CommandContext(deadline(t), binary, args...)
+	// Without this variable, "backup check" takes the lowest priority, and starves on a busy machine.
+	cmd.Env = append(os.Environ(), orders.LongTimeouts+"=1")
 	var stderr strings.Builder
-	cmd := exec.CommandContext(deadline(t), cmp.Or(n.Binary, must(proc.Binary())(t)), args...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -173,11 +192,17 @@ func (s *scene) operator(args ...string) string {
 	return s.node.command(s.T, append(args, "--data", s.node.Dir)...)
 }
 
-// list runs a listing command and decodes its JSON output.
-func list[T any](s *scene, args ...string) (rows []T) {
+// result runs a command against the running node, and decodes its JSON output.
+func result[T any](s *scene, args ...string) (v T) {
 	s.Helper()
-	ok(s, json.Unmarshal([]byte(s.operator(append(args, "--json")...)), &rows))
-	return rows
+	ok(s, json.Unmarshal([]byte(s.operator(append(args, "--json")...)), &v))
+	return v
+}
+
+// list is result for a listing command.
+func list[T any](s *scene, args ...string) []T {
+	s.Helper()
+	return result[[]T](s, args...)
 }
 
 func (s *scene) equal(label string, got, want any) {
@@ -192,15 +217,21 @@ func (s *scene) observe(key string, values map[string]string) {
 	s.node.observations.Values[s.name(key)] = values
 }
 
+// observed returns the values that observe recorded.
+func (s *scene) observed(key string) map[string]string {
+	s.Helper()
+	values := s.node.observations.Values[s.name(key)]
+	if len(values) == 0 {
+		s.Fatalf("the archive has no observation %q", s.name(key))
+	}
+	return values
+}
+
 // asObserved checks that values contains every value that observe recorded. A later release may add
 // values.
 func (s *scene) asObserved(key string, values map[string]string) {
 	s.Helper()
-	observed := s.node.observations.Values[s.name(key)]
-	if len(observed) == 0 {
-		s.Fatalf("the archive has no observation %q", s.name(key))
-	}
-	for name, want := range observed {
+	for name, want := range s.observed(key) {
 		if got := values[name]; got != want {
 			s.Errorf("%s: %s is %q, and was %q in the release", key, name, got, want)
 		}

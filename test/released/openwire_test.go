@@ -28,7 +28,8 @@ func (s *scene) openWireAs(login wire.ConnectionInfo) *openWireClient {
 			c.deliveries <- d
 		}
 	}
-	c.Peer = must(peer.Open(s.ctx, must(net.Dial("tcp", s.node.OpenWire))(s), peer.Options{Login: login, Handle: handle}))(s)
+	const unlimited = -1 // a slow node is not a dead one
+	c.Peer = must(peer.Open(s.ctx, must(net.Dial("tcp", s.node.OpenWire))(s), peer.Options{Login: login, Handle: handle, Inactivity: unlimited}))(s)
 	s.Cleanup(c.Close)
 	ok(s, c.Ask(s.ctx, &wire.ProducerInfo{ProducerID: c.Producer(1)}))
 	return c

@@ -69,7 +69,7 @@ func TestRecord(t *testing.T) {
 		wantRetainedSegments(t, os.DirFS(dir))
 	}
 	for _, s := range specialStores {
-		if has(release, s.since) {
+		if s.isIn(release) {
 			s.record(t, release, *recordBinary, filepath.Join(dir, s.dir))
 		}
 	}
@@ -103,9 +103,13 @@ func (n *node) backUp(t *testing.T, dir string, flags ...string) {
 
 // save copies the store of the stopped node and the observations to dir.
 func (n *node) save(t *testing.T, dir string) {
-	ok(t, os.CopyFS(filepath.Join(dir, "store"), os.DirFS(n.store())))
-	ok(t, os.RemoveAll(filepath.Join(dir, "store", "BALLAST"))) // reserved disk space, which a node allocates again
+	saveStore(t, n.store(), filepath.Join(dir, "store"))
 	n.saveObservations(t, dir)
+}
+
+func saveStore(t *testing.T, from, to string) {
+	ok(t, os.CopyFS(to, os.DirFS(from)))
+	ok(t, os.RemoveAll(filepath.Join(to, "BALLAST"))) // reserved disk space, which a node allocates again
 }
 
 func (n *node) saveObservations(t *testing.T, dir string) {

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // The commits of the releases.
@@ -21,10 +23,11 @@ const (
 	version02 = "5d22405"
 	version03 = "82c30656"
 	version04 = "de15b04e"
+	version05 = "3d078216"
 )
 
 // releases lists the commits that have an archive, oldest first.
-var releases = []string{version01, version02, version03, version04}
+var releases = []string{version01, version02, version03, version04, version05}
 
 // The names of destinations and clients begin with one of these prefixes, which show whether their
 // data is in the store's index or only in the log.
@@ -61,6 +64,12 @@ var features = []feature{
 	{"redelivery delay", version03, writeRedeliveryDelay, checkRedeliveryDelay},
 	{"compressed message", version03, writeCompressed, checkCompressed},
 	{"blob message", version03, writeBlob, checkBlob},
+	{"history", version05, writeHistory, checkHistory},
+	{"delivery marks", version05, writeMarks, checkMarks},
+	{"non-persistent messages in the bin", version05, writeVolatileBin, checkVolatileBin},
+	{"long selector", version05, writeLongSelector, checkLongSelector},
+	{"operator's topic", version05, writeOperatorTopic, checkOperatorTopic},
+	{"keys", version05, writeKeys, checkKeys},
 }
 
 // A specialStore is state that cannot share a store with the features. Its record function writes a
@@ -68,15 +77,23 @@ var features = []feature{
 type specialStore struct {
 	dir    string
 	since  string // the first release that has the state
+	until  string // if set, later releases have the same format, and recording them would only repeat a costly check
 	record func(t *testing.T, release, binary, dir string)
 	check  func(*testing.T, recording)
 }
 
 var specialStores = []specialStore{
-	{inHandover, version03, recordHandover, checkHandover},
-	{"wide", version04, recordWideFanOut, checkWideFanOut},
-	{"repaired", version04, recordRepairs, checkRepairs},
-	{"encrypted", version04, recordEncryptedBackup, checkEncryptedBackup},
+	{dir: inHandover, since: version03, record: recordHandover, check: checkHandover},
+	{dir: "wide", since: version04, until: version04, record: recordWideFanOut, check: checkWideFanOut},
+	{dir: "repaired", since: version04, record: recordRepairs, check: checkRepairs},
+	{dir: "encrypted", since: version04, record: recordEncryptedBackup, check: checkEncryptedBackup},
+	{dir: "cluster", since: version05, record: recordCluster, check: checkCluster},
+	{dir: "logins", since: version05, record: recordLogins, check: checkLogins},
+}
+
+// isIn reports whether the archive of a release has the store.
+func (s specialStore) isIn(release string) bool {
+	return has(release, s.since) && (s.until == "" || has(s.until, release))
 }
 
 // has reports whether release is the same as or later than the release since.
@@ -99,7 +116,7 @@ func TestReleasedData(t *testing.T) {
 func checkArchive(t *testing.T, release, binary string) {
 	archive := must(zip.OpenReader(archivePath(release)))(t)
 	defer archive.Close()
-	r := recording{release, binary, archive}
+	r := recording{release, binary, setupFor(release, binary, 1), archive}
 	r.checkStoreAndBackup(t, func(t *testing.T, n *node) {
 		if has(release, version03) { // first, because the node releases the segments after a minute
 			t.Run("retained segments", func(t *testing.T) { checkBurst(n.scene(t, inIndex)) })
@@ -115,8 +132,8 @@ func checkArchive(t *testing.T, release, binary string) {
 		t.Run("watermark", func(t *testing.T) { checkWatermark(t, r) })
 	}
 	for _, s := range specialStores {
-		if has(release, s.since) {
-			t.Run(s.dir, func(t *testing.T) { s.check(t, recording{release, binary, must(fs.Sub(archive, s.dir))(t)}) })
+		if s.isIn(release) {
+			t.Run(s.dir, func(t *testing.T) { s.check(t, recording{release, binary, r.setup, must(fs.Sub(archive, s.dir))(t)}) })
 		}
 	}
 }
@@ -124,7 +141,8 @@ func checkArchive(t *testing.T, release, binary string) {
 // A recording is a directory of an archive, with a store, its backup and the observations.
 type recording struct {
 	release string
-	binary  string // the program that opens the data; empty for the current one
+	binary  string     // the program that opens the data; empty for the current one
+	setup   proc.Setup // of the node that opens the data
 	files   fs.FS
 }
 
@@ -136,9 +154,13 @@ func (r recording) unpack(t *testing.T, name, to string) {
 
 // emptyNode returns a stopped node that has no store.
 func (r recording) emptyNode(t *testing.T) *node {
-	n := newNode(t, r.release, r.binary)
-	ok(t, json.Unmarshal(must(fs.ReadFile(r.files, observationsFile))(t), &n.observations))
+	n := newCluster(t, r.release, r.binary, r.setup)
+	r.loadObservations(t, n)
 	return n
+}
+
+func (r recording) loadObservations(t *testing.T, n *node) {
+	ok(t, json.Unmarshal(must(fs.ReadFile(r.files, observationsFile))(t), &n.observations))
 }
 
 // storedNode returns a stopped node with the recorded store.

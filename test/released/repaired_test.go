@@ -43,6 +43,7 @@ func recordRepairs(t *testing.T, release, binary, dir string) {
 
 	n.damageAndRepair(t, holeQueue)
 	n.damageAndRepair(t, placeholderQueue)
+	must(n.Log.Wait(deadline(t), 0, "the id is lost too"))(t) // the node gives up the entry only after the repair
 	n.stop(t)
 	n.save(t, dir)
 }
@@ -123,9 +124,8 @@ func checkLostMessages(s *scene) {
 // wantPending checks the depth of the queues that have a lost message. Such a message counts as pending.
 func wantPending(s *scene, want int) {
 	s.Helper()
-	depths := must(s.node.cluster.Depths(s.ctx))(s)
 	for _, queue := range []string{holeQueue, placeholderQueue} {
-		s.equal("pending messages in "+queue, int(depths["queue://"+queue]), want)
+		s.equal("pending messages in "+queue, list[struct{ Pending int }](s, "queue", "list", queue), []struct{ Pending int }{{want}})
 	}
 }
 

@@ -16,7 +16,7 @@ type stompClient struct {
 // stomp connects a client, which disconnects at the end of the scene.
 func (s *scene) stomp(headers ...string) *stompClient {
 	s.Helper()
-	c := &stompClient{Client: must(wire.DialClient(s.node.Stomp, headers...))(s), s: s}
+	c := &stompClient{Client: must(wire.DialClient(s.node.Stomp, append(headers, "heart-beat", wire.NoHeartBeats)...))(s), s: s}
 	s.Cleanup(c.leave)
 	return c
 }
