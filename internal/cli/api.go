@@ -3,17 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/message/spelling"
@@ -37,18 +34,31 @@ func (s *sockets) api(ctx context.Context, method string, path []string, query u
 	return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, method, to, in, out) })
 }
 
-// listAll fetches all items of an API list. The first element of search, if any, filters the list. key identifies an item.
-func listAll[T any](ctx context.Context, s *sockets, resource string, search []string, key func(T) string) ([]T, error) {
+// A fetcher gets the current value of something from the master.
+type fetcher[T any] func(context.Context) (T, error)
+
+// resource returns the fetcher for one GET request. query may be nil.
+func (s *sockets) resource[T any](query url.Values, path ...string) fetcher[T] {
+	return func(ctx context.Context) (v T, err error) {
+		err = s.api(ctx, http.MethodGet, path, query, nil, &v)
+		return v, err
+	}
+}
+
+// allPages returns the fetcher for all items of an API list. The first element of search, if any, filters the list.
+// key identifies an item.
+func (s *sockets) allPages[T any](list string, search []string, key func(T) string) fetcher[[]T] {
 	query := url.Values{"limit": {"1000"}}
 	if len(search) > 0 {
 		_, name := spelling.Split(search[0])
 		query.Set("search", name)
 	}
-	return joinPages(key, func(offset int) (page api.List[T], err error) {
-		query.Set("offset", strconv.Itoa(offset))
-		err = s.api(ctx, http.MethodGet, []string{resource}, query, nil, &page)
-		return page, err
-	})
+	return func(ctx context.Context) ([]T, error) {
+		return joinPages(key, func(offset int) (api.List[T], error) {
+			query.Set("offset", strconv.Itoa(offset))
+			return s.resource[api.List[T]](query, list)(ctx)
+		})
+	}
 }
 
 // joinPages fetches a list whose items can come and go meanwhile. Each page must begin with a known item, or removals
@@ -77,53 +87,6 @@ func joinPages[T any](key func(T) string, fetch func(offset int) (api.List[T], e
 }
 
 func destinationName(d api.Destination) string { return d.Name }
-
-// A listing is a command that prints a table or JSON, either once or repeatedly with --watch.
-type listing struct {
-	*sockets
-	watch time.Duration
-}
-
-func listingOf(c *cobra.Command) *listing {
-	l := &listing{sockets: socketsOf(c)}
-	periodVar(c.Flags(), &l.watch, "watch", 0, "refresh at this interval until Ctrl-C")
-	c.Flags().Lookup("watch").NoOptDefVal = "2s"
-	return l
-}
-
-// show calls fetch and prints the result as JSON or as a table. With --watch, only an error of the
-// first call is fatal, so the command keeps running during a failover.
-func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writer) error, err error)) error {
-	out, streams := c.OutOrStdout(), wantsJSON(c.Context()) && l.watch > 0
-	if streams {
-		out = streamOf(c)
-	}
-	for first := true; ; first = false {
-		v, table, err := fetch()
-		if err != nil && first {
-			return err
-		}
-		if l.watch > 0 && !streams && bool(paintFor(out)) {
-			fmt.Fprint(out, "\x1b[H\x1b[2J")
-		}
-		switch {
-		case c.Context().Err() != nil:
-			return nil
-		case err != nil:
-			_, err = fmt.Fprintln(c.ErrOrStderr(), printable(err.Error()))
-		case streams:
-			err = printJSONLine(out, v)
-		default:
-			err = present(c, v, table)
-		}
-		if err != nil || l.watch <= 0 {
-			return err
-		}
-		if timing.Sleep(c.Context(), l.watch) != nil {
-			return nil
-		}
-	}
-}
 
 // createCommand returns the command that creates a queue or a topic.
 func createCommand(kind string) *cobra.Command {

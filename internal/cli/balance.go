@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -30,10 +29,8 @@ func showCommand(kind string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			var d api.Destination
-			err := l.api(c.Context(), http.MethodGet, []string{kind + "s", name}, nil, nil, &d)
-			return d, func(out io.Writer) error { return printBalance(out, d.Balance) }, err
+		return l.show(c, l.resource[api.Destination](nil, kind+"s", name), func(out io.Writer, d api.Destination) error {
+			return printBalance(out, d.Balance)
 		})
 	}
 	return c
@@ -43,11 +40,8 @@ func subscriptionShowCommand() *cobra.Command {
 	c := &cobra.Command{Use: "show CLIENT NAME", Short: "Show the message balance of a durable subscription", Long: balanceHelp, Args: cobra.ExactArgs(2)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			var s api.Subscription
-			err := l.api(c.Context(), http.MethodGet, []string{"subscription"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, &s)
-			return s, func(out io.Writer) error { return printBalance(out, s.Balance) }, err
-		})
+		fetch := l.resource[api.Subscription](url.Values{"client": {args[0]}, "name": {args[1]}}, "subscription")
+		return l.show(c, fetch, func(out io.Writer, s api.Subscription) error { return printBalance(out, s.Balance) })
 	}
 	return c
 }
@@ -93,17 +87,4 @@ func unusualCounts(b *console.Balance) string {
 		}
 	}
 	return joined(" ", parts...)
-}
-
-// printWithCounts prints a table whose last column holds the result of unusualCounts. It omits that
-// column if it is empty in every row.
-func printWithCounts(out io.Writer, headings []string, rows [][]string) error {
-	last := len(headings)
-	if slices.ContainsFunc(rows, func(row []string) bool { return row[last] != "" }) {
-		return printTable(out, append(headings, "OTHER OUTCOMES"), rows, nil)
-	}
-	for i := range rows {
-		rows[i] = rows[i][:last]
-	}
-	return printTable(out, headings, rows, nil)
 }

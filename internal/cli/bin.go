@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -30,18 +29,18 @@ func binListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list [TEXT]", Short: "List the entries of the bin, newest first; TEXT filters by name", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll(c.Context(), l.sockets, "bin", args, func(d api.Discard) string { return d.ID })
-			return all, func(out io.Writer) error {
-				var rows [][]string
-				for _, d := range all {
-					rows = append(rows, []string{d.ID, originOf(d), d.How, d.At.Local().Format(time.DateTime), cmp.Or(d.User, "-"), count(d.Messages), size(int64(d.Bytes)), time.Until(d.Until).Round(time.Minute).String()})
-				}
-				return printTable(out, []string{"ID", "DESTINATION", "OPERATION", "TIME", "USER", "MESSAGES", "SIZE", "EXPIRES IN"}, rows, nil)
-			}, err
-		})
+		return l.show(c, l.allPages("bin", args, discardID), binTable.print)
 	}
 	return c
+}
+
+func discardID(d api.Discard) string { return d.ID }
+
+var binTable = table[api.Discard]{
+	headings: []string{"ID", "DESTINATION", "OPERATION", "TIME", "USER", "MESSAGES", "SIZE", "EXPIRES IN"},
+	row: func(d api.Discard) []string {
+		return []string{d.ID, originOf(d), d.How, d.At.Local().Format(time.DateTime), cmp.Or(d.User, "-"), count(d.Messages), size(int64(d.Bytes)), time.Until(d.Until).Round(time.Minute).String()}
+	},
 }
 
 // originOf names the queue, topic or subscription of a bin entry.
@@ -62,7 +61,7 @@ repeated and creates no duplicates. A restored scheduled message gets a new job 
 	s := reviewOf(c, false)
 	c.Flags().BoolVar(&s.force, "force", false, "also restore overdue scheduled messages, expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		entries, _ := listAll(c.Context(), s.sockets, "bin", nil, func(d api.Discard) string { return d.ID }) // only for the description
+		entries, _ := s.allPages("bin", nil, discardID)(c.Context()) // only for the description
 		result, place := &change{ID: args[0]}, "their destination"
 		if i := slices.IndexFunc(entries, func(d api.Discard) bool { return d.ID == args[0] }); i >= 0 {
 			result.To, result.Client, result.Subscription, place = entries[i].Destination, entries[i].Client, entries[i].Subscription, originOf(entries[i])

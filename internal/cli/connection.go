@@ -2,9 +2,7 @@ package cli
 
 import (
 	"cmp"
-	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -23,23 +21,18 @@ func connectionListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list [TEXT]", Short: "List connections; TEXT filters by connection ID, client ID, user, address or node", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll(c.Context(), l.sockets, "connections", args, func(o api.Connection) string { return o.ID })
-			return all, func(out io.Writer) error {
-				head := []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "AGE", "CONSUMERS", "SENT", "RECEIVED", "NODE"}
-				if !slices.ContainsFunc(all, func(o api.Connection) bool { return o.Node != "" }) {
-					head = head[:len(head)-1]
-				}
-				var rows [][]string
-				for _, o := range all {
-					rows = append(rows, []string{o.ID, cmp.Or(o.Client, "-"), cmp.Or(o.User, "-"), o.Address, o.Protocol, time.Since(o.Since).Round(time.Second).String(),
-						strconv.Itoa(o.Consumers), count(o.Sent), count(o.Received), cmp.Or(o.Node, "master")}[:len(head)])
-				}
-				return printTable(out, head, rows, nil)
-			}, err
-		})
+		return l.show(c, l.allPages("connections", args, func(o api.Connection) string { return o.ID }), connectionTable.print)
 	}
 	return c
+}
+
+var connectionTable = table[api.Connection]{
+	headings: []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "AGE", "CONSUMERS", "SENT", "RECEIVED", "NODE"},
+	row: func(o api.Connection) []string {
+		return []string{o.ID, cmp.Or(o.Client, "-"), cmp.Or(o.User, "-"), o.Address, o.Protocol, time.Since(o.Since).Round(time.Second).String(),
+			strconv.Itoa(o.Consumers), count(o.Sent), count(o.Received), cmp.Or(o.Node, "master")}
+	},
+	optional: map[string]func(api.Connection) bool{"NODE": func(o api.Connection) bool { return o.Node != "" }},
 }
 
 func connectionEndCommand() *cobra.Command {

@@ -34,7 +34,7 @@ func (s *sockets) nameToChange(ctx context.Context, kind, text string) (string, 
 	}
 	ambiguous := strings.ContainsAny(name, "*?")
 	if !ambiguous && (kind == "queue" || kind == "topic") {
-		similar, err := listAll(ctx, s, kind+"s", []string{kind + "://" + text}, destinationName)
+		similar, err := s.allPages(kind+"s", []string{kind + "://" + text}, destinationName)(ctx)
 		if err != nil {
 			return "", err
 		}

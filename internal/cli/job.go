@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -26,16 +26,7 @@ func jobListCommand() *cobra.Command {
 	l := listingOf(c)
 	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := l.jobs(c, *limit)
-			return all, func(out io.Writer) error {
-				var rows [][]string
-				for _, j := range all {
-					rows = append(rows, jobRow(j))
-				}
-				return printTable(out, []string{"JOB", "DUE", "DESTINATION", "SIZE", "REPEATS"}, rows, nil)
-			}, err
-		})
+		return l.show(c, func(context.Context) ([]console.Job, error) { return l.jobs(c, *limit) }, jobTable.print)
 	}
 	return c
 }
@@ -64,6 +55,8 @@ func (s *sockets) jobs(c *cobra.Command, limit int) ([]console.Job, error) {
 		after = page[len(page)-1].JobPlace
 	}
 }
+
+var jobTable = table[console.Job]{headings: []string{"JOB", "DUE", "DESTINATION", "SIZE", "REPEATS"}, row: jobRow}
 
 func jobRow(j console.Job) []string {
 	repeated := ""

@@ -38,7 +38,7 @@ func startMaster(t *testing.T) (st *station.Station, run func(args ...string) st
 func TestListOfDeadLettersShowsOriginAndCause(t *testing.T) {
 	var out strings.Builder
 	cause := messagejson.Values{{Name: "dlqDeliveryFailureCause", Value: "java.lang.Throwable: " + strings.Repeat("é", 61)}}
-	err := printMessages(&out, []api.Message{
+	err := messageTable.print(&out, []api.Message{
 		{ID: "1", Original: "queue://moved", Body: messagejson.Body{Kind: "map"}},
 		{ID: "2", Original: "queue://orders", Properties: cause, Body: messagejson.Body{Text: "text"}},
 	})

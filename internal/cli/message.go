@@ -2,9 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -44,7 +44,7 @@ ActiveMQ's wildcards: 'orders.*' searches some queues, and '>' all of them. With
 output has the whole messages, which "message send --file" accepts. The exit status is 1 if the
 list lacks a damaged message.`,
 	}
-	return listMessages(c, printMessages, func(args []string, query url.Values) ([]string, error) {
+	return listMessages(c, messageTable, func(args []string, query url.Values) ([]string, error) {
 		name, err := nameOf("queue", args[0])
 		if wildcard.IsPattern(name) || query.Get("correlationId") != "" { // a search, which may find no queue
 			query.Set("queues", name)
@@ -58,7 +58,7 @@ list lacks a damaged message.`,
 type messageRoute func(args []string, query url.Values) ([]string, error)
 
 // listMessages completes c as a command that lists messages.
-func listMessages(c *cobra.Command, table func(io.Writer, []api.Message) error, route messageRoute) *cobra.Command {
+func listMessages(c *cobra.Command, columns table[api.Message], route messageRoute) *cobra.Command {
 	l := listingOf(c)
 	filter := messageFilterOf(c, "list")
 	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
@@ -72,10 +72,10 @@ func listMessages(c *cobra.Command, table func(io.Writer, []api.Message) error, 
 			return err
 		}
 		var found api.Messages
-		err = l.show(c, func() (_ any, _ func(io.Writer) error, err error) {
+		err = l.show(c, func(context.Context) (_ []api.Message, err error) {
 			found, err = l.messages(c, path, maps.Clone(query), *limit)
-			return found.Items, func(out io.Writer) error { return table(out, found.Items) }, err
-		})
+			return found.Items, err
+		}, columns.print)
 		return cmp.Or(err, found.Omissions())
 	}
 	return c
@@ -122,31 +122,35 @@ func noteTruncated(c *cobra.Command, shown int) {
 	fmt.Fprintf(c.ErrOrStderr(), "quorate: the list stops after %d entries; --count 0 lists all\n", shown)
 }
 
-// printMessages prints a table. Only a search shows the queue, and only a list with dead letters shows origins and causes.
-func printMessages(out io.Writer, all []api.Message) error {
-	headings := []string{"QUEUE", "MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY", "ORIGIN", "CAUSE"}
-	first, end := 1, len(headings)-2
-	var rows [][]string
-	for i := range all {
-		m := &all[i]
-		sent, origin := "-", ""
-		if m.Sent != nil {
-			sent = m.Sent.Local().Format(time.DateTime)
-		}
-		if m.Queue != "" {
-			first = 0
-		}
-		cause, dead := m.Properties.Get("dlqDeliveryFailureCause").(string)
-		if dead {
-			origin, end = m.Original, len(headings)
-		}
-		rows = append(rows, []string{m.Queue, m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer,
-			shortBody(m), origin, shortText(strings.TrimPrefix(cause, "java.lang.Throwable: "))})
+// messageTable shows the queue only for a search, and origins and causes only for a list with dead letters.
+var messageTable = table[api.Message]{
+	headings: []string{"QUEUE", "MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY", "ORIGIN", "CAUSE"},
+	row:      messageRow,
+	optional: map[string]func(api.Message) bool{"QUEUE": func(m api.Message) bool { return m.Queue != "" }, "ORIGIN": isDeadLetter, "CAUSE": isDeadLetter},
+}
+
+func messageRow(m api.Message) []string {
+	sent, origin := "-", ""
+	if m.Sent != nil {
+		sent = m.Sent.Local().Format(time.DateTime)
 	}
-	for i, row := range rows {
-		rows[i] = row[first:end]
+	cause, dead := failureCause(m)
+	if dead {
+		origin = m.Original
 	}
-	return printTable(out, headings[first:end], rows, nil)
+	return []string{m.Queue, m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer,
+		shortBody(&m), origin, shortText(strings.TrimPrefix(cause, "java.lang.Throwable: "))}
+}
+
+// failureCause returns why m has become a dead letter, if it is one.
+func failureCause(m api.Message) (cause string, dead bool) {
+	cause, dead = m.Properties.Get("dlqDeliveryFailureCause").(string)
+	return cause, dead
+}
+
+func isDeadLetter(m api.Message) bool {
+	_, dead := failureCause(m)
+	return dead
 }
 
 func shortBody(m *api.Message) string { return cmp.Or(shortText(m.Body.Text), m.Body.Kind) }

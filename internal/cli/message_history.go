@@ -47,7 +47,7 @@ func subscriptionHistoryCommand() *cobra.Command {
 // listConsumed is listMessages for a route of the history.
 func listConsumed(c *cobra.Command, route messageRoute) *cobra.Command {
 	p := pastPeriodOf(c, "list")
-	return listMessages(c, printConsumed, func(args []string, query url.Values) ([]string, error) {
+	return listMessages(c, consumedTable, func(args []string, query url.Values) ([]string, error) {
 		if err := p.addTo(query, c.ErrOrStderr()); err != nil {
 			return nil, err
 		}
@@ -55,13 +55,11 @@ func listConsumed(c *cobra.Command, route messageRoute) *cobra.Command {
 	})
 }
 
-func printConsumed(out io.Writer, all []api.Message) error {
-	var rows [][]string
-	for i := range all {
-		m := &all[i]
-		rows = append(rows, []string{m.Consumed.Local().Format(time.DateTime), m.ID, m.CorrelationID, size(int64(m.Size)), m.Consumer, shortBody(m)})
-	}
-	return printTable(out, []string{"CONSUMED", "MESSAGE", "CORRELATION ID", "SIZE", "CONSUMER", "BODY"}, rows, nil)
+var consumedTable = table[api.Message]{
+	headings: []string{"CONSUMED", "MESSAGE", "CORRELATION ID", "SIZE", "CONSUMER", "BODY"},
+	row: func(m api.Message) []string {
+		return []string{m.Consumed.Local().Format(time.DateTime), m.ID, m.CorrelationID, size(int64(m.Size)), m.Consumer, shortBody(&m)}
+	},
 }
 
 // A pastPeriod has the flags --from and --until.

@@ -1,10 +1,10 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -58,11 +58,10 @@ Exit status:
 			return usageError{errors.New("specify either a message ID or --correlation-id")}
 		}
 		var t api.Trace
-		err := l.show(c, func() (any, func(io.Writer) error, error) {
-			t = api.Trace{}
-			err := l.api(c.Context(), http.MethodGet, []string{"trace"}, query, nil, &t)
-			return t, func(out io.Writer) error { return printTrace(out, &t) }, err
-		})
+		err := l.show(c, func(ctx context.Context) (_ *api.Trace, err error) {
+			t, err = l.resource[api.Trace](query, "trace")(ctx)
+			return &t, err
+		}, printTrace)
 		if err != nil || l.watch > 0 {
 			return err
 		}

@@ -80,15 +80,15 @@ func TestWatchSurvivesFailover(t *testing.T) {
 	c.SetOut(&out)
 	c.SetErr(&problems)
 	calls := 0
-	err := (&listing{watch: time.Millisecond}).show(c, func() (any, func(io.Writer) error, error) {
+	err := (&listing{watch: time.Millisecond}).show(c, func(context.Context) (int, error) {
 		switch calls++; calls {
 		case 2:
-			return nil, nil, errors.New("no master is known")
+			return 0, errors.New("no master is known")
 		case 4:
 			cancel()
 		}
-		return nil, func(out io.Writer) error { _, err := fmt.Fprintln(out, calls); return err }, nil
-	})
+		return calls, nil
+	}, func(out io.Writer, call int) error { _, err := fmt.Fprintln(out, call); return err })
 	if err != nil || out.String() != "1\n3\n" || problems.String() != "no master is known\n" {
 		t.Errorf("%q, %q, %v", out.String(), problems.String(), err)
 	}

@@ -109,15 +109,13 @@ Each row ends with the counts of all outcomes other than "acknowledged", such as
 		if len(args) > 0 {
 			kind, pattern = spelling.Split(args[0])
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			list := []console.Destination{}
-			err := l.api(c.Context(), http.MethodGet, []string{"destinations"}, nil, nil, &list)
-			list = slices.DeleteFunc(list, func(d console.Destination) bool {
+		return l.show(c, func(ctx context.Context) ([]listedDestination, error) {
+			list, err := l.resource[[]console.Destination](nil, "destinations")(ctx)
+			return listedDestinations(slices.DeleteFunc(list, func(d console.Destination) bool {
 				destKind, name, _ := strings.Cut(d.Name, "://")
 				return kind != "" && kind != destKind || !wildcard.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
-			})
-			return listedDestinations(list), func(out io.Writer) error { return printDestinations(out, list) }, err
-		})
+			})), err
+		}, printDestinations)
 	}
 	return c
 }
@@ -143,7 +141,7 @@ func listedDestinations(list []console.Destination) []listedDestination {
 	return rows
 }
 
-func printDestinations(out io.Writer, list []console.Destination) error {
+func printDestinations(out io.Writer, list []listedDestination) error {
 	paint := paintFor(out)
 	var rows [][]string
 	for _, d := range list {
@@ -257,19 +255,16 @@ func queueGroupsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			list := []console.Group{}
-			err := l.api(c.Context(), http.MethodGet, []string{"queues", name, "groups"}, nil, nil, &list)
-			return list, func(out io.Writer) error {
-				var rows [][]string
-				for _, g := range list {
-					rows = append(rows, []string{g.Name, g.Consumer, strconv.Itoa(g.Outstanding), strconv.Itoa(g.Waiting)})
-				}
-				return printTable(out, []string{"GROUP", "CONSUMER", "IN FLIGHT", "WAITING"}, rows, nil)
-			}, err
-		})
+		return l.show(c, l.resource[[]console.Group](nil, "queues", name, "groups"), groupTable.print)
 	}
 	return c
+}
+
+var groupTable = table[console.Group]{
+	headings: []string{"GROUP", "CONSUMER", "IN FLIGHT", "WAITING"},
+	row: func(g console.Group) []string {
+		return []string{g.Name, g.Consumer, strconv.Itoa(g.Outstanding), strconv.Itoa(g.Waiting)}
+	},
 }
 
 func queueDropGroupCommand() *cobra.Command {

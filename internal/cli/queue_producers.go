@@ -2,10 +2,8 @@ package cli
 
 import (
 	"cmp"
-	"io"
-	"net/http"
+	"context"
 	"net/url"
-	"slices"
 	"strconv"
 	"time"
 
@@ -32,25 +30,22 @@ topic, even if a filter keeps some of them away. 'quorate connection end' closes
 		if err != nil {
 			return err
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			var page api.List[api.Producer]
-			err := l.api(c.Context(), http.MethodGet, []string{kind + "s", name, "producers"}, url.Values{"limit": {count(uint64(*most))}}, nil, &page)
-			return page.Items, func(out io.Writer) error { return printProducers(out, kind+"://"+name, page.Items) }, err
-		})
+		return l.show(c, func(ctx context.Context) ([]api.Producer, error) {
+			page, err := l.resource[api.List[api.Producer]](url.Values{"limit": {count(uint64(*most))}}, kind+"s", name, "producers")(ctx)
+			return page.Items, err
+		}, producerTable(kind+"://"+name).print)
 	}
 	return c
 }
 
-func printProducers(out io.Writer, destination string, all []api.Producer) error {
-	head := []string{"MESSAGES/S", "BYTES/S", "SENT", "IDLE", "USER", "ADDRESS", "PROTOCOL", "CLIENT", "CONNECTION", "SENDS TO"}
-	if !slices.ContainsFunc(all, func(p api.Producer) bool { return p.Destination != destination }) {
-		head = head[:len(head)-1]
+func producerTable(destination string) table[api.Producer] {
+	return table[api.Producer]{
+		headings: []string{"MESSAGES/S", "BYTES/S", "SENT", "IDLE", "USER", "ADDRESS", "PROTOCOL", "CLIENT", "CONNECTION", "SENDS TO"},
+		row: func(p api.Producer) []string {
+			idle := max(time.Since(p.LastSend), 0).Round(time.Second)
+			return []string{strconv.FormatFloat(p.Rate, 'f', 1, 64), size(int64(p.ByteRate)), count(p.Sent), idle.String(), cmp.Or(p.User, "-"), p.Address, p.Protocol,
+				cmp.Or(p.Client, "-"), cmp.Or(p.Connection, "(closed)"), p.Destination}
+		},
+		optional: map[string]func(api.Producer) bool{"SENDS TO": func(p api.Producer) bool { return p.Destination != destination }},
 	}
-	var rows [][]string
-	for _, p := range all {
-		idle := max(time.Since(p.LastSend), 0).Round(time.Second)
-		rows = append(rows, []string{strconv.FormatFloat(p.Rate, 'f', 1, 64), size(int64(p.ByteRate)), count(p.Sent), idle.String(), cmp.Or(p.User, "-"), p.Address, p.Protocol,
-			cmp.Or(p.Client, "-"), cmp.Or(p.Connection, "(closed)"), p.Destination}[:len(head)])
-	}
-	return printTable(out, head, rows, nil)
 }

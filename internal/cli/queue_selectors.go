@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 
@@ -26,20 +25,12 @@ consumer. TRUE represents a consumer without a selector.`,
 		if err != nil {
 			return err
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			selectors := []string{}
-			err := l.api(c.Context(), http.MethodGet, []string{"queues", name, "selectors"}, nil, nil, &selectors)
-			return selectors, func(out io.Writer) error {
-				rows := make([][]string, len(selectors))
-				for i, text := range selectors {
-					rows[i] = []string{text}
-				}
-				return printTable(out, []string{"SELECTOR"}, rows, nil)
-			}, err
-		})
+		return l.show(c, l.resource[[]string](nil, "queues", name, "selectors"), selectorTable.print)
 	}
 	return c
 }
+
+var selectorTable = table[string]{headings: []string{"SELECTOR"}, row: func(text string) []string { return []string{text} }}
 
 func queueDropSelectorCommand() *cobra.Command {
 	c := &cobra.Command{

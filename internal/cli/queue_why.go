@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
@@ -18,11 +17,7 @@ func queueWhyCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			var reasons []model.Reason
-			err := l.api(c.Context(), http.MethodGet, []string{"queues", name, "why"}, nil, nil, &reasons)
-			return reasons, func(out io.Writer) error { return printReasons(out, reasons) }, err
-		})
+		return l.show(c, l.resource[[]model.Reason](nil, "queues", name, "why"), printReasons)
 	}
 	return c
 }

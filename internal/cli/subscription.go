@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 
@@ -22,27 +21,26 @@ func subscriptionListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list [TEXT]", Short: "List durable subscriptions; TEXT filters by client ID, name or topic", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll(c.Context(), l.sockets, "subscriptions", args, func(s api.Subscription) string { return s.Client + "\x00" + s.Name })
-			return all, func(out io.Writer) error {
-				var rows [][]string
-				for _, o := range all {
-					state := "offline"
-					if o.Active {
-						state = "connected"
-					}
-					rows = append(rows, []string{o.Client, o.Name, o.Topic, state, count(o.Messages), o.Selector, o.Owner, unusualCounts(o.Balance)})
-				}
-				return printWithCounts(out, []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR", "OWNER"}, rows)
-			}, err
-		})
+		return l.show(c, l.allPages("subscriptions", args, func(s api.Subscription) string { return s.Client + "\x00" + s.Name }), subscriptionTable.print)
 	}
 	return c
 }
 
+var subscriptionTable = table[api.Subscription]{
+	headings: []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR", "OWNER", "OTHER OUTCOMES"},
+	row: func(s api.Subscription) []string {
+		state := "offline"
+		if s.Active {
+			state = "connected"
+		}
+		return []string{s.Client, s.Name, s.Topic, state, count(s.Messages), s.Selector, s.Owner, unusualCounts(s.Balance)}
+	},
+	optional: map[string]func(api.Subscription) bool{"OTHER OUTCOMES": func(s api.Subscription) bool { return unusualCounts(s.Balance) != "" }},
+}
+
 func subscriptionMessagesCommand() *cobra.Command {
 	c := &cobra.Command{Use: "messages CLIENT NAME", Short: "List the messages of a durable subscription without consuming them", Args: cobra.ExactArgs(2)}
-	return listMessages(c, printMessages, func(args []string, query url.Values) ([]string, error) {
+	return listMessages(c, messageTable, func(args []string, query url.Values) ([]string, error) {
 		query["client"], query["name"] = args[:1], args[1:]
 		return []string{"subscription", "messages"}, nil
 	})

@@ -1,10 +1,11 @@
 package cli
 
 import (
-	"io"
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
 )
 
 func topicCommand() *cobra.Command {
@@ -19,16 +20,15 @@ func topicListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list [TEXT]", Short: "List topics; TEXT filters by name, and * matches any text", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll(c.Context(), l.sockets, "topics", args, destinationName)
-			return all, func(out io.Writer) error {
-				var rows [][]string
-				for _, d := range all {
-					rows = append(rows, []string{d.Name, strconv.Itoa(d.Consumers), strconv.Itoa(d.Producers), count(d.Enqueued), count(d.Dequeued), unusualCounts(d.Balance)})
-				}
-				return printWithCounts(out, []string{"TOPIC", "CONSUMERS", "PRODUCERS", "ENQUEUED", "DEQUEUED"}, rows)
-			}, err
-		})
+		return l.show(c, l.allPages("topics", args, destinationName), topicTable.print)
 	}
 	return c
+}
+
+var topicTable = table[api.Destination]{
+	headings: []string{"TOPIC", "CONSUMERS", "PRODUCERS", "ENQUEUED", "DEQUEUED", "OTHER OUTCOMES"},
+	row: func(d api.Destination) []string {
+		return []string{d.Name, strconv.Itoa(d.Consumers), strconv.Itoa(d.Producers), count(d.Enqueued), count(d.Dequeued), unusualCounts(d.Balance)}
+	},
+	optional: map[string]func(api.Destination) bool{"OTHER OUTCOMES": func(d api.Destination) bool { return unusualCounts(d.Balance) != "" }},
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -41,21 +40,16 @@ rolled back stays in the list until its transaction manager has received the out
 	}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return l.show(c, func() (any, func(io.Writer) error, error) {
-			list := []console.Transaction{}
-			err := l.api(c.Context(), http.MethodGet, []string{"transactions"}, nil, nil, &list)
-			return list, func(out io.Writer) error { return printTransactions(out, list) }, err
-		})
+		return l.show(c, l.resource[[]console.Transaction](nil, "transactions"), transactionTable.print)
 	}
 	return c
 }
 
-func printTransactions(out io.Writer, list []console.Transaction) error {
-	var rows [][]string
-	for _, t := range list {
-		rows = append(rows, []string{t.Name, time.Since(t.Since).Round(time.Second).String(), strconv.Itoa(t.Sends), strconv.Itoa(t.Removes), cmp.Or(t.State, "prepared")})
-	}
-	return printTable(out, []string{"TRANSACTION", "AGE", "SENDS", "REMOVES", "STATE"}, rows, nil)
+var transactionTable = table[console.Transaction]{
+	headings: []string{"TRANSACTION", "AGE", "SENDS", "REMOVES", "STATE"},
+	row: func(t console.Transaction) []string {
+		return []string{t.Name, time.Since(t.Since).Round(time.Second).String(), strconv.Itoa(t.Sends), strconv.Itoa(t.Removes), cmp.Or(t.State, "prepared")}
+	},
 }
 
 func transactionEndCommand(do, done, short string) *cobra.Command {
