@@ -2,6 +2,7 @@ package node
 
 import (
 	"io"
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/internal/cluster/backup"
@@ -25,6 +26,13 @@ func TestLatestBackupBelongsToTheCluster(t *testing.T) {
 		}
 	}
 	eventually(t, "the master knows the backup", knows(master))
+	var members api.MemberBackups
+	if err := source.admin.Ask(t.Context(), "GET", "/api/v1/backups/members", nil, &members); err != nil {
+		t.Fatal(err)
+	}
+	if a := members.Answers; len(a) != 2 || a[0].Node == a[1].Node || !slices.Equal(members.Silent, []string{absent.name}) {
+		t.Errorf("got %+v, want the answers of all members but %s", members, absent.name)
+	}
 	source.crash()
 	master.crash()
 	master.start()

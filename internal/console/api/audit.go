@@ -70,14 +70,14 @@ func (c *call) clusterAudit(q model.AuditSearch) (AuditRecords, error) {
 		q.Before = at.Before[member]
 		return c.ownAudit(q)
 	}
-	path := func(member string) string {
+	question := func(member string) model.Question {
 		query := c.URL.Query()
 		query.Set("before", at.Before[member])
 		query.Set("on", member)
-		return prefix + "/audit?" + query.Encode()
+		return model.Question{Path: prefix + "/audit?" + query.Encode()}
 	}
 	out, pages := AuditRecords{Items: []audit.Entry{}, Silent: at.Silent}, map[string]audit.Page{}
-	for _, a := range model.AskEach(c.Context(), c.s.Model, slices.Sorted(maps.Keys(at.Before)), path, own) {
+	for _, a := range model.AskEach(c.Context(), c.s.Model, slices.Sorted(maps.Keys(at.Before)), question, own) {
 		if a.Err != nil {
 			out.Silent[a.Member] = strings.TrimPrefix(a.Err.Error(), model.ErrUnavailable.Error()+": ")
 			continue

@@ -41,6 +41,7 @@ var equivalents = map[string]Equivalent{
 	"GET /overview":                       {Page: "index.jsp"},
 	"GET /explain":                        {Page: "index.jsp"},
 	"GET /backups":                        {Page: "index.jsp"},
+	"GET /backups/members":                {Page: "index.jsp"},
 	"GET /site":                           {Page: "index.jsp"},
 	"GET /reasons":                        {Page: "index.jsp"},
 	"GET /destinations":                   {Page: "queues.jsp"},

@@ -53,15 +53,19 @@ type Backups struct {
 	backup.Activity
 }
 
+// MemberBackups has the Backups of each member. Only the node that a backup or a standby site reads from knows its progress.
+type MemberBackups struct {
+	Answers []Backups `json:"answers"`
+	Silent  []string  `json:"silent"` // the members without an answer
+}
+
 // nodeRoutes describe the node that receives the request.
 var nodeRoutes = []route{
 	{"GET", "/bridges", "list the network bridges with their backlogs", model.Monitor, nil, nil, model.BridgeReport{}, func(c *call) (any, error) { return result(c.s.Bridges()) }},
 	{"GET", "/configuration", "show the running configuration and the result of its check, without secrets", model.Admin, nil, nil, Configuration{}, configuration},
 	{"GET", "/inspection", "show the facts about this node that `quorate doctor` judges", model.Admin, nil, nil, console.Inspection{}, func(c *call) (any, error) { return result(c.s.Inspect()) }},
-	{"GET", "/backups", "show the cluster's latest backup, and the backups and standby sites that read this node's log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) {
-		a, err := c.s.Backups()
-		return result(Backups{c.s.Status().Node, c.s.Now(), a}, err)
-	}},
+	{"GET", "/backups", "show the cluster's latest backup, and the backups and standby sites that read this node's log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) { return result(c.ownBackups()) }},
+	{"GET", "/backups/members", "show the result of `GET /backups` for each member", model.Monitor, nil, nil, MemberBackups{}, memberBackups},
 	{"PUT", "/backups/latest", "record that a backup of this node is complete", model.Admin, nil, backup.Receipt{}, nil, func(c *call) (any, error) {
 		var r backup.Receipt
 		if err := c.read(&r); err != nil {
@@ -77,6 +81,25 @@ func result[T any](v T, err error) (any, error) {
 		return nil, err
 	}
 	return v, nil
+}
+
+func (c *call) ownBackups() (Backups, error) {
+	a, err := c.s.Backups()
+	return Backups{c.s.Status().Node, c.s.Now(), a}, err
+}
+
+func memberBackups(c *call) (any, error) {
+	question := func(string) model.Question { return model.Question{Path: prefix + "/backups"} }
+	own := func(string) (Backups, error) { return c.ownBackups() }
+	all := MemberBackups{Answers: []Backups{}, Silent: []string{}}
+	for _, a := range model.AskEach(c.Context(), c.s.Model, c.s.MemberNames(), question, own) {
+		if a.Err == nil {
+			all.Answers = append(all.Answers, a.Value)
+		} else {
+			all.Silent = append(all.Silent, a.Member)
+		}
+	}
+	return all, nil
 }
 
 func configuration(c *call) (any, error) {

@@ -1,18 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
-	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/console/forward"
@@ -24,11 +17,7 @@ import (
 // Each node remembers the events that the log lacks, from its own terms as master. A term names its predecessor, so the master
 // can join the terms of all nodes and tell where one is missing.
 
-const (
-	historyTimeout  = 4 * time.Second
-	maxHistoryBytes = 32 << 20 // of one node's answer
-	maxTraceEvents  = 1000
-)
+const maxTraceEvents = 1000
 
 // A HistoryQuery selects events in the memory of one node.
 type HistoryQuery struct {
@@ -78,58 +67,28 @@ func (c *call) ownHistory(q HistoryQuery) []HistoryTerm {
 	return terms
 }
 
-// historyOf asks a member, which may be this node. The master has admitted the trace, so it asks as a
-// node: the restrictions of a console port could forbid the caller this POST.
-func (c *call) historyOf(ctx context.Context, member string, q HistoryQuery) (terms []HistoryTerm, err error) {
-	stream, err := c.s.Reach(ctx, member)
-	if err != nil {
-		return nil, err
-	}
-	if stream == nil {
-		return c.ownHistory(q), nil
-	}
-	defer stream.Close()
-	body, _ := json.Marshal(q) // strings and numbers always encode
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, prefix+"/trace/history", bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	response, err := forward.Over(stream).RoundTrip(forward.WithCaller(request, forward.Caller{Name: c.s.User.Name, Source: c.s.User.Source, Port: forward.Socket}))
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("status %s", response.Status)
-	}
-	err = json.NewDecoder(io.LimitReader(response.Body, maxHistoryBytes)).Decode(&terms)
-	return terms, err
-}
-
 // gatherHistory returns the terms of all members in order, and a note for each member that did not answer.
 func (c *call) gatherHistory(q HistoryQuery) (terms []HistoryTerm, silent []string) {
-	ctx, cancel := context.WithTimeout(c.Context(), timing.Timeout(historyTimeout))
-	defer cancel()
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	for _, m := range c.s.Status().Members {
-		asking.Go(func() {
-			found, err := c.historyOf(ctx, m.MemberName, q)
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case err == nil:
-				terms = append(terms, found...)
-			case m.Vacant:
-			case !m.Up:
-				silent = append(silent, m.MemberName+" is down or unreachable.")
-			default:
-				silent = append(silent, fmt.Sprintf("%s did not provide its history: %v.", m.MemberName, err))
-			}
-		})
+	// The master has admitted the trace, so it asks as a node: the restrictions of a console port could forbid the caller this POST.
+	asNode := forward.WithCaller(c.Request, forward.Caller{Name: c.s.User.Name, Source: c.s.User.Source, Port: forward.Socket})
+	question := func(string) model.Question { return model.Question{Path: prefix + "/trace/history", Body: q} }
+	own := func(string) ([]HistoryTerm, error) { return c.ownHistory(q), nil }
+	members := c.s.Status().Members
+	names := make([]string, len(members))
+	for i, m := range members {
+		names[i] = m.MemberName
 	}
-	asking.Wait()
+	for i, a := range model.AskEach(asNode.Context(), c.s.Model, names, question, own) {
+		switch {
+		case a.Err == nil:
+			terms = append(terms, a.Value...)
+		case members[i].Vacant:
+		case !members[i].Up:
+			silent = append(silent, a.Member+" is down or unreachable.")
+		default:
+			silent = append(silent, fmt.Sprintf("%s did not provide its history: %v.", a.Member, a.Err))
+		}
+	}
 	slices.Sort(silent)
 	slices.SortFunc(terms, func(a, b HistoryTerm) int { return cmp.Compare(a.ID, b.ID) })
 	return terms, silent

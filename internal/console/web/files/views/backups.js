@@ -1,7 +1,7 @@
 // The cluster's latest backup, its log archives and its standby sites.
 
 import { el } from "../dom.js";
-import { clusterStatus, get } from "../api.js";
+import { get } from "../api.js";
 import { age, bytes, count, duration, moment } from "../format.js";
 import { standbyTiles } from "../standby.js";
 import { table } from "../table.js";
@@ -31,17 +31,14 @@ function backupTiles(latest, running) {
 }
 
 /**
- * Asks every member, because only the node that a backup or a standby site reads from knows its progress.
- * @returns {Promise<{answers: Activity[], silent: string[]}>}
+ * During an upgrade, a load balancer can pass the request to a node of release 0.5, which answers only for itself.
+ * @returns {Promise<{answers: Activity[], silent: string[], partial?: string}>}
  */
-async function askMembers() {
-  /** @type {{seat: string, up: boolean, vacant?: boolean}[]} */
-  const members = (await clusterStatus()).members ?? [];
-  if (members.length < 2) return { answers: [await get(["backups"])], silent: [] };
-  const joined = members.filter((m) => !m.vacant);
-  const all = await Promise.all(joined.map((m) => (m.up ? get(["backups"], { on: m.seat }).catch(() => undefined) : undefined)));
-  return { answers: all.filter(Boolean), silent: joined.filter((_, i) => !all[i]).map((m) => m.seat) };
-}
+const memberBackups = () => get(["backups", "members"]).catch(async (e) => {
+  if (e.status !== 404) throw e;
+  const own = await get(["backups"]);
+  return { answers: [own], silent: [], partial: `${own.node} is not upgraded yet, so only the log archives and standby sites that read from it are shown.` };
+});
 
 /** @param {Activity[]} answers */
 function latestOf(answers) {
@@ -83,9 +80,9 @@ export default function backups() {
   const root = el("section", { class: "backups" }, el("div", { class: "bar" }, el("h1", {}, "Backups and standby site")), warnings, own, primary, promotion);
 
   async function refresh() {
-    /** @type {[{follows?: Site, succeeded?: {position: number, time: string}}, Awaited<ReturnType<typeof askMembers>>]} */
-    const [{ follows, succeeded }, { answers, silent }] = await Promise.all([get(["site"]), askMembers()]);
-    const problems = [follows?.problem, ...answers.map((a) => a.problem && `${a.node}: ${a.problem}`),
+    /** @type {[{follows?: Site, succeeded?: {position: number, time: string}}, Awaited<ReturnType<typeof memberBackups>>]} */
+    const [{ follows, succeeded }, { answers, silent, partial }] = await Promise.all([get(["site"]), memberBackups()]);
+    const problems = [follows?.problem, partial, ...answers.map((a) => a.problem && `${a.node}: ${a.problem}`),
       ...silent.map((member) => `${member} does not answer, so log archives and standby sites that read from it are not shown.`)];
     update(warnings, ...problems.filter(Boolean).map((text) => el("li", {}, text)));
     update(own, ...(follows ? standbyTiles(follows) : []));
