@@ -22,10 +22,10 @@ func TestTransferNamesTheNextMaster(t *testing.T) {
 			var asked atomic.Int64
 			mux := http.NewServeMux()
 			say := func(w http.ResponseWriter, st console.Status) { _ = json.NewEncoder(w).Encode(st) }
-			mux.HandleFunc("POST /transfer", func(w http.ResponseWriter, _ *http.Request) {
+			mux.HandleFunc("POST /api/v1/cluster/transfer", func(w http.ResponseWriter, _ *http.Request) {
 				say(w, console.Status{Node: "h1:1", Master: "h1:1"})
 			})
-			mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
+			mux.HandleFunc("GET /api/v1/cluster", func(w http.ResponseWriter, _ *http.Request) {
 				if asked.Add(1) == 1 {
 					say(w, console.Status{Node: "h1:1", Role: console.Master, Master: "h1:1"})
 					return

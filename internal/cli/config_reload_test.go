@@ -335,7 +335,7 @@ func TestRestartKeepsAStoreOfUnknownContents(t *testing.T) {
 		t.Fatal(err)
 	}
 	routes := http.NewServeMux()
-	routes.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) {
+	routes.HandleFunc("/api/v1/cluster", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"replicas":1,"store":{"directory":%q}}`, data)
 	})
 	server := &httptest.Server{Listener: socket, Config: &http.Server{Handler: routes}}

@@ -289,7 +289,7 @@ func TestFailedLookupChangesNothing(t *testing.T) {
 	st.Send(t, "queue/orders", "hello")
 	srv, local := console.New(st, slog.New(slog.DiscardHandler)), web.Local(st.Model)
 	srv.Mount("/api/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
+		if r.Method == http.MethodGet && r.URL.Path != "/api/v1/cluster" {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
@@ -306,7 +306,13 @@ func TestSlaveAsksWhoIsCatchingUp(t *testing.T) {
 			{MemberName: "a", Up: true}, {MemberName: "b", Up: true, Version: Version}, {MemberName: "c", Up: true, Learning: role == console.Master}}}
 	}
 	srv := console.New(&fakeNode{status: view("b", console.Slave)}, slog.New(slog.DiscardHandler))
-	srv.Mount("/api/", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(view("a", console.Master)) }))
+	srv.Mount("/api/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		st := view("b", console.Slave)
+		if r.URL.Query().Has("on") {
+			st = view("a", console.Master)
+		}
+		_ = json.NewEncoder(w).Encode(st)
+	}))
 	data := listen(t, srv)
 	for _, args := range [][]string{{"cluster", "status", "--complete"}, {"drill"}} {
 		if out, code := runHere(t, append(args, "--data", data)...); code != 1 || !strings.Contains(out, "c is catching up") {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -88,11 +90,14 @@ func TestSignals(t *testing.T) {
 
 // A fakeNode responds to requests on a management socket.
 type fakeNode struct {
+	model.Node // nil, because the routes of a fakeNode call no other method
+
 	status console.Status
 	to     chan string
 }
 
 func (s *fakeNode) Status() console.Status { return s.status }
+func (s *fakeNode) Changed(console.Change) {}
 func (s *fakeNode) Stop()                  {}
 func (s *fakeNode) Explain(d message.Destination) console.Explanation {
 	return console.Explanation{Destination: d.String(), File: "of the node"}
@@ -107,7 +112,11 @@ func (s *fakeNode) Transfer(_ context.Context, to string) error {
 func serve(t *testing.T, st console.Status) (string, *fakeNode) {
 	t.Helper()
 	s := &fakeNode{status: st, to: make(chan string, 1)}
-	return listen(t, console.New(s, slog.New(slog.DiscardHandler))), s
+	srv := console.New(s, slog.New(slog.DiscardHandler))
+	for _, path := range []string{"/api/v1/cluster", "/api/v1/cluster/transfer", "/api/v1/explain"} {
+		srv.Mount(path, web.Local(model.New(s, time.Now)))
+	}
+	return listen(t, srv), s
 }
 
 // listen runs srv on the management socket of a new data directory, and returns the directory.

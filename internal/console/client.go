@@ -54,18 +54,13 @@ func (c *Client) Host() string { return c.host }
 // String returns the path of the socket, or the URL.
 func (c *Client) String() string { return c.path }
 
-// route returns the socket's own path for an operation, which also a node without a store serves, or the path in the API.
-func (c *Client) route(socket, api string) string {
-	if c.IsRemote() {
-		return "/api/v1" + api
-	}
-	return socket
-}
-
-// Status returns the node's status.
+// Status returns the node's status. On a socket, the status has no alerts.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	var st Status
-	_, err := c.call(ctx, http.MethodGet, c.route("/status", "/cluster"), nil, &st)
+	err := c.getReport(ctx, "/api/v1/cluster", "", &st)
+	if !c.IsRemote() {
+		st.Alerts = nil
+	}
 	return st, err
 }
 
@@ -83,7 +78,7 @@ func (c *Client) Health(ctx context.Context) (Health, error) {
 // is empty. It returns the node's status after the transfer.
 func (c *Client) Transfer(ctx context.Context, to string) (Status, error) {
 	var st Status
-	_, err := c.call(ctx, http.MethodPost, c.route("/transfer", "/cluster/transfer"), transferRequest{to}, &st)
+	_, err := c.call(ctx, http.MethodPost, "/api/v1/cluster/transfer", map[string]string{"to": to}, &st)
 	return st, err
 }
 

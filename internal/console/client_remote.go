@@ -179,6 +179,6 @@ func (t *remoteTransport) rewriteRefusal(resp *http.Response) {
 		text = "a proxy has got no answer from the node, so the outcome is unknown: " + resp.Status
 		resp.StatusCode = http.StatusServiceUnavailable
 	}
-	body, _ := json.Marshal(errorResponse{t.URL.String() + ": " + text}) // a string always encodes
+	body, _ := json.Marshal(map[string]string{"error": t.URL.String() + ": " + text}) // a string always encodes
 	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 }

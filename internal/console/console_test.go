@@ -10,30 +10,24 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/quorate/quorate/internal/message"
 )
 
-// fakeNode is a Node that records the requests it receives.
+// fakeNode is a Node that records a request to stop.
 type fakeNode struct {
 	status  Status
-	to      string
-	err     error
 	stopped atomic.Bool
 }
 
 func (s *fakeNode) Status() Status { return s.status }
 func (s *fakeNode) Stop()          { s.stopped.Store(true) }
-func (s *fakeNode) Explain(d message.Destination) Explanation {
-	return Explanation{Destination: d.String()}
-}
-func (s *fakeNode) Transfer(_ context.Context, to string) error {
-	s.to = to
-	return s.err
+
+// serve runs a server for n at path until the test ends.
+func serve(t *testing.T, path string, n Node) *Client {
+	t.Helper()
+	return run(t, path, New(n, slog.New(slog.DiscardHandler)))
 }
 
-// serve runs a server at path until the test ends.
-func serve(t *testing.T, path string, n Node) *Client {
+func run(t *testing.T, path string, s *Server) *Client {
 	t.Helper()
 	ln, err := Listen(path)
 	if err != nil {
@@ -41,7 +35,7 @@ func serve(t *testing.T, path string, n Node) *Client {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- New(n, slog.New(slog.DiscardHandler)).Run(ctx, ln) }()
+	go func() { done <- s.Run(ctx, ln) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -55,7 +49,7 @@ func serve(t *testing.T, path string, n Node) *Client {
 }
 
 func TestClientRequests(t *testing.T) {
-	n := &fakeNode{status: Status{Broker: "b", Role: Slave, Reason: "catching up", Members: []Member{{MemberName: "h1:1", Up: true}}}}
+	n := &fakeNode{status: Status{Role: Slave, Reason: "catching up"}}
 	// Use a directory so deep that the path does not fit into a socket address.
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 90), strings.Repeat("e", 90))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -65,26 +59,8 @@ func TestClientRequests(t *testing.T) {
 	c := serve(t, path, n)
 	ctx := t.Context()
 
-	st, err := c.Status(ctx)
-	if err != nil || st.Broker != "b" || len(st.Members) != 1 {
-		t.Fatalf("status %+v, %v", st, err)
-	}
 	if h, err := c.Health(ctx); err != nil || h.Ready || h.Reason != "catching up" {
 		t.Errorf("health %+v, %v", h, err)
-	}
-	if _, err := c.Transfer(ctx, "h2:1"); err != nil || n.to != "h2:1" {
-		t.Errorf("transfer to %q, %v", n.to, err)
-	}
-	n.err = errors.New("h2:1 lags by 17 entries")
-	if _, err := c.Transfer(ctx, ""); err == nil || err.Error() != n.err.Error() {
-		t.Errorf("transfer: %v", err)
-	}
-	d := message.Destination{Kind: message.Topic, Name: "a b&c"}
-	if x, err := c.Explain(ctx, d); err != nil || x.Destination != d.String() {
-		t.Errorf("explanation %+v, %v", x, err)
-	}
-	if _, err := c.Explain(ctx, message.Destination{Kind: message.Queue}); err == nil || !strings.Contains(err.Error(), "has no name") {
-		t.Errorf("Explain of an empty name: %v", err)
 	}
 	if err := c.Stop(ctx); err != nil || !n.stopped.Load() {
 		t.Errorf("stop: %v", err)
@@ -112,11 +88,11 @@ func TestStaleSocketIsReplaced(t *testing.T) {
 	dead.SetUnlinkOnClose(false)
 	dead.Close()
 	c := NewClient(path)
-	if _, err := c.Status(t.Context()); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("Status on a stale socket: %v", err)
+	if _, err := c.Health(t.Context()); !errors.Is(err, ErrNotRunning) {
+		t.Errorf("Health on a stale socket: %v", err)
 	}
 	c = serve(t, path, &fakeNode{})
-	if _, err := c.Status(t.Context()); err != nil {
+	if _, err := c.Health(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

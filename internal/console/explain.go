@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 
 	"github.com/quorate/quorate/internal/message"
@@ -47,17 +46,8 @@ type ExplainedWay struct {
 // Explain returns the settings and routes that apply to a destination.
 func (c *Client) Explain(ctx context.Context, d message.Destination) (Explanation, error) {
 	var x Explanation
-	_, err := c.call(ctx, http.MethodGet, c.route("/explain", "/explain")+"?destination="+url.QueryEscape(d.String()), nil, &x)
+	err := c.getReport(ctx, "/api/v1/explain", "?destination="+url.QueryEscape(d.String()), &x)
 	return x, err
-}
-
-func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
-	d, err := message.ParseDestination(r.URL.Query().Get("destination"))
-	if err != nil {
-		writeJSON(w, http.StatusBadRequest, errorResponse{err.Error()})
-		return
-	}
-	writeJSON(w, http.StatusOK, s.node.Explain(d))
 }
 
 // SendWhenFull is the name of the ExplainedSetting that says what happens to a send at a limit. The name is part of the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -12,19 +11,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/console/forward"
-	"github.com/quorate/quorate/internal/message"
 )
 
 // Node is the node that a Server inspects and controls.
 type Node interface {
 	Status() Status
-	// Transfer transfers leadership to the named member, or to the best slave if to is empty. It
-	// returns when the new node leads.
-	Transfer(ctx context.Context, to string) error
 	// Stop starts a graceful shutdown and returns immediately.
 	Stop()
-	// Explain returns the settings and routes that apply to a destination.
-	Explain(message.Destination) Explanation
 }
 
 // Server serves the local management endpoint.
@@ -74,7 +67,7 @@ func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 	requests, abort := context.WithCancel(context.Background())
 	defer abort()
 	srv := &http.Server{
-		Handler:           s.wrap(s.Handler()),
+		Handler:           AcceptFormerPaths(s.wrap(s.Handler())),
 		ReadHeaderTimeout: time.Minute, // a backup runs at a low priority; a ReadTimeout would cancel long requests
 		IdleTimeout:       time.Minute,
 		ConnContext:       withSocket,
@@ -113,9 +106,6 @@ func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 // Handler returns the handler for all routes of the endpoint.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, s.node.Status())
-	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
 		st := s.node.Status()
 		code := http.StatusOK
@@ -124,8 +114,6 @@ func (s *Server) Handler() http.Handler {
 		}
 		writeJSON(w, code, Health{Ready: st.Ready, Role: st.Role, Reason: st.Reason})
 	})
-	mux.HandleFunc("GET /explain", s.explain)
-	mux.HandleFunc("POST /transfer", s.transfer)
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, r *http.Request) {
 		s.log.Info("Shutdown requested on the local socket")
 		s.audit(r, Change{Do: "stop"})
@@ -138,33 +126,6 @@ func (s *Server) Handler() http.Handler {
 	}
 	registerProfiles(mux)
 	return mux
-}
-
-// transferRequest is the body of POST /transfer.
-type transferRequest struct {
-	To string `json:"to"`
-}
-
-// errorResponse is the body of a failed request's response.
-type errorResponse struct {
-	Error string `json:"error"`
-}
-
-func (s *Server) transfer(w http.ResponseWriter, r *http.Request) {
-	var req transferRequest
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4<<10)).Decode(&req)
-	if err != nil && !errors.Is(err, io.EOF) {
-		writeJSON(w, http.StatusBadRequest, errorResponse{"invalid request body for /transfer: " + err.Error()})
-		return
-	}
-	s.log.Info("Leadership transfer requested on the local socket", "to", req.To)
-	result, err := Transfer(r.Context(), s.node, req.To)
-	s.audit(r, Change{Do: "transfer", On: req.To, Result: result, Err: err})
-	if err != nil {
-		writeJSON(w, http.StatusConflict, errorResponse{err.Error()})
-		return
-	}
-	writeJSON(w, http.StatusOK, s.node.Status())
 }
 
 func writeJSON(w http.ResponseWriter, code int, body any) {

@@ -2,10 +2,7 @@
 // all management interfaces share. The endpoint speaks HTTP and JSON on a Unix socket in the data
 // directory. Only the user that runs the node can open the socket.
 //
-//	GET  /status    Status
 //	GET  /health    Health; 200 when ready, 503 otherwise
-//	GET  /explain?destination=queue://NAME  Explanation
-//	POST /transfer  {"to": "MEMBER"}; empty selects the best slave. 200, or 409 with {"error": …}
 //	POST /stop      202; the node shuts down gracefully
 //
 //	/api/v1/…       the JSON API of package api, for all other operations

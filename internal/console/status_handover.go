@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -71,20 +70,6 @@ func (s *Status) TransferSince(earlier *Status) *Handover {
 		return nil
 	}
 	return s.LastTransfer
-}
-
-// Transfer calls n.Transfer, and returns the result for the operator and the audit log.
-func Transfer(ctx context.Context, n Node, to string) (result string, err error) {
-	before := n.Status()
-	if err := n.Transfer(ctx, to); err != nil {
-		return "", err
-	}
-	after := n.Status()
-	result = "the master is now " + cmp.Or(after.Master, to, "another node")
-	if report := after.TransferSince(&before); report != nil {
-		result += "; " + report.Summary()
-	}
-	return result, nil
 }
 
 // serveStopReport answers when the node stops, with the report of the transfer that the stop has

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 )
 
@@ -98,6 +99,12 @@ func TestUnopenedNodeNamesItsDisk(t *testing.T) {
 	socket := console.NewClient(cfg.AdminSocket)
 	if st, err := socket.Status(t.Context()); err != nil || st.Store.Directory != cfg.Store.Dir {
 		t.Errorf("the status has the store %q: %v", st.Store.Directory, err)
+	}
+	if x, err := socket.Explain(t.Context(), message.Topics("t")); err != nil || x.Destination != "topic://t" {
+		t.Errorf("the explanation is %+v: %v", x, err)
+	}
+	if err := socket.Ask(t.Context(), "GET", "/api/v1/cluster?on=master", nil, nil); err == nil {
+		t.Error("the node answers for the master")
 	}
 	if _, err := AskDrops(t.Context(), socket, cfg); err == nil || !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
 		t.Errorf("got %v, want the error of the disk", err)

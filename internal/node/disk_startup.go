@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/console/web"
 )
 
 // An unopenedNode is a node whose disk was full or hung at startup. It only reports that failure in
@@ -31,7 +32,7 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 	u := &unopenedNode{n, why}
 	n.model = model.New(u, n.env.Now) // the node itself has no replica
 	s := console.New(u, n.log)
-	s.Mount("/", refusing(u.refusal()))
+	s.Mount("/", u)
 	go func() { served <- s.Run(ctx, endpoint) }()
 	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
@@ -63,6 +64,16 @@ func refusing(why error) http.HandlerFunc {
 	}
 }
 
+// ServeHTTP answers the two routes of the API that need neither a store nor another member, and refuses all others.
+func (u *unopenedNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	needsNoStore := r.URL.Path == "/api/v1/cluster" || r.URL.Path == "/api/v1/explain"
+	if needsNoStore && !r.URL.Query().Has("on") {
+		web.Local(u.model).ServeHTTP(w, r)
+	} else {
+		refusing(u.refusal())(w, r)
+	}
+}
+
 // Status implements console.Node.
 func (u *unopenedNode) Status() console.Status {
 	s := u.cfg.Store
@@ -75,5 +86,5 @@ func (u *unopenedNode) Status() console.Status {
 
 func (u *unopenedNode) refusal() error { return fmt.Errorf("the node has not started: %w", u.cause) }
 
-// Transfer implements console.Node.
+// Transfer implements model.Node.
 func (u *unopenedNode) Transfer(context.Context, string) error { return u.refusal() }

@@ -48,7 +48,7 @@ type management struct {
 // newManagement lets the node's model reach the other nodes, and returns the handler for their streams.
 func (n *Node) newManagement() replica.StreamHandler {
 	m := &management{n: n, handler: sync.OnceValue(func() http.Handler {
-		return n.restrictedWhileOpen(web.Forwarded(n.consoleConfig(n.model), n.socketServer().Handler()))
+		return console.AcceptFormerPaths(n.restrictedWhileOpen(web.Forwarded(n.consoleConfig(n.model), n.socketServer().Handler())))
 	})}
 	n.management, n.model.Dial = m, m.dial
 	return m.serve

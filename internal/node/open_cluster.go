@@ -66,7 +66,7 @@ var tokenlessPaths = strings.Fields(`
 func tokenless(self func() string, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
-		case path == "/transfer" || path == "/api/v1/cluster" || path == "/api/v1/cluster/transfer" || path == "/api/v1/cluster/lift":
+		case path == "/api/v1/cluster" || path == "/api/v1/cluster/transfer" || path == "/api/v1/cluster/lift":
 			serveRedacted(w, r, h, redactStatus)
 		case path == "/api/v1/overview":
 			serveRedacted(w, r, h, redactOverview)

@@ -343,7 +343,7 @@ func (f *standbySite) Status() console.Status {
 // Serving implements model.Node.
 func (f *standbySite) Serving() (*master.Broker, error) { return nil, errStandby }
 
-// Transfer implements console.Node.
+// Transfer implements model.Node.
 func (f *standbySite) Transfer(context.Context, string) error { return errStandby }
 
 // Lift implements model.Lifter.

@@ -234,7 +234,7 @@ func (n *canaryNode) readRoutes(t *testing.T, r *run, check func(source, text, w
 		t.Fatalf("%s: the API has %d paths: %v", n.name, len(document.Paths), err)
 	}
 	// Each value is a text that the node "main" must return.
-	paths := map[string]string{"/metrics": "quorate_", "/api/jolokia/read/*:*": "networkBridge=", "/api/jolokia/list": "BrokerName", "/api/jolokia/version": "", "/status": "", "/health": "",
+	paths := map[string]string{"/metrics": "quorate_", "/api/jolokia/read/*:*": "networkBridge=", "/api/jolokia/list": "BrokerName", "/api/jolokia/version": "", "/health": "",
 		"/": "", "/readyz": "", "/leaderz": "", "/admin/xml/queues.jsp": "kept", "/api/v1/queues/kept": "200 OK"}
 	parameter := regexp.MustCompile(`\{\w+\}`)
 	for path, methods := range document.Paths {

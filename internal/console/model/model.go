@@ -13,6 +13,7 @@
 package model
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -33,6 +34,11 @@ type Node interface {
 	console.Node
 	console.Witness
 
+	// Transfer transfers leadership to the named member, or to the best slave if to is empty. It
+	// returns when the new node leads.
+	Transfer(ctx context.Context, to string) error
+	// Explain returns the settings and routes that apply to a destination.
+	Explain(message.Destination) console.Explanation
 	// Serving returns the whole broker, or console.ErrNotMaster. Requests use Model.Serving instead.
 	Serving() (*master.Broker, error)
 	Facts() Facts

@@ -366,10 +366,24 @@ func (s *Session) EndTransaction(ctx context.Context, name string, commit bool) 
 // master and the messages that were discarded.
 func (s *Session) HandOver(ctx context.Context, to string) (result string, err error) {
 	if err = s.HasRole(Admin, "transfer"); err == nil {
-		result, err = console.Transfer(ctx, s.Node, to)
+		result, err = s.transfer(ctx, to)
 	}
 	s.record(console.Change{Do: "transfer", On: to + forceMark(master.ReviewOf(ctx).Force), Result: result, Err: err})
 	return result, err
+}
+
+// transfer calls Node.Transfer, and returns the result for the operator and the audit log.
+func (m *Model) transfer(ctx context.Context, to string) (result string, err error) {
+	before := m.Status()
+	if err := m.Transfer(ctx, to); err != nil {
+		return "", err
+	}
+	after := m.Status()
+	result = "the master is now " + cmp.Or(after.Master, to, "another node")
+	if report := after.TransferSince(&before); report != nil {
+		result += "; " + report.Summary()
+	}
+	return result, nil
 }
 
 // ResetStatistics resets the counters of one destination, or of all destinations if d is the zero

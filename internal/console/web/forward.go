@@ -23,7 +23,7 @@ func responder(m *model.Model, r *http.Request) (member string, optional bool) {
 	case c.Via != "":
 	case strings.HasPrefix(path, "/api/v1/"):
 		return api.Responder(r), false
-	case c.Port == forward.Socket && (ofActiveMQ || path == "/transfer"):
+	case c.Port == forward.Socket && ofActiveMQ:
 		return forward.Master, false
 	case c.Port == forward.Socket:
 		return r.URL.Query().Get("on"), false
@@ -77,7 +77,7 @@ func Forwarded(cfg Config, socket http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		port, path := forward.CallerOf(r.Context()).Port, r.URL.Path
-		if port == forward.Socket && !strings.HasPrefix(path, "/api/") && !strings.HasPrefix(path+"/", "/members/") && path != "/transfer" {
+		if port == forward.Socket && !strings.HasPrefix(path, "/api/") && !strings.HasPrefix(path+"/", "/members/") {
 			closeWith(w, fmt.Errorf("%.100q is served only on the node's own management socket", path), http.StatusForbidden)
 			return
 		}

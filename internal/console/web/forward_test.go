@@ -164,7 +164,7 @@ func TestRequestIDNeedsOneResponder(t *testing.T) {
 
 func TestPeersReachOnlyForwardedSocketPaths(t *testing.T) {
 	handler := web.Forwarded(open(t, false).cfg, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	for path, want := range map[string]int{"/stop": 403, "/debug/pprof/heap": 403, "/transfer": 200, "/members": 200, "/api/v1/queues": 200} {
+	for path, want := range map[string]int{"/stop": 403, "/debug/pprof/heap": 403, "/api/v1/cluster/transfer": 200, "/members": 200, "/api/v1/queues": 200} {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, forward.WithCaller(httptest.NewRequest("POST", path, nil), forward.Caller{Port: forward.Socket, Via: "node2"}))
 		if w.Code != want {
