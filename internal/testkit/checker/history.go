@@ -63,6 +63,7 @@ type History struct {
 	outstanding     int           // messages that must still be delivered and acknowledged
 	uncertain       int           // messages since the last Verdict that may or may not be in the broker
 	events          int           // events since the last compaction
+	uncompacted     int           // producers and messages that kept their records in the last compaction
 	violations      violationList // violations that apply with any number of consumers
 	orderViolations violationList // violations that apply only with a single consumer
 	changed         chan struct{}
@@ -90,14 +91,12 @@ func (noLock) Unlock() {}
 func (h *History) signal() {
 	close(h.changed)
 	h.changed = make(chan struct{})
-	if h.events++; h.events > 1000 {
-		open := 0
+	// A compaction visits every record, so the next one waits for as many events.
+	if h.events++; h.events > max(1000, h.uncompacted) {
+		h.compact(time.Now().Add(-retention))
+		h.events, h.uncompacted = 0, len(h.producers)
 		for _, p := range h.producers {
-			open += len(p.open)
-		}
-		if h.events > open {
-			h.compact(time.Now().Add(-retention))
-			h.events = 0
+			h.uncompacted += len(p.open)
 		}
 	}
 }
