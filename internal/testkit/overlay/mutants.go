@@ -75,7 +75,7 @@ var Mutants = []Mutant{
 		before("internal/cluster/replica/writer.go", "if answers && w.dirty {\n		if err := w.flush(); err != nil {", "for _, t := range tasks { w.node.deliver(t.msg.GetResponses()) }")...)},
 	{"index", "the log is truncated before the index is flushed",
 		before("internal/storage/store/flush.go", "return s.flushIndex(ctx, ix)\n", "return nil")},
-	{"forgetful", "the log drops segments that the history has not linked",
+	{"unlinked", "the log drops segments that the history has not linked",
 		never("internal/storage/history/files.go", "err == nil && lends")},
 	{"sleeper", "a master keeps serving after its process was paused",
 		always("internal/cluster/replica/loop.go", "now-l.lastTurn < timing.Timeout(maxPause)")},

@@ -17,7 +17,12 @@ func TestPatches(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	named := map[string]bool{}
 	for _, m := range Mutants {
+		if named[m.Name] {
+			t.Errorf("two mutants are named %s, so finding one would hide the other", m.Name)
+		}
+		named[m.Name] = true
 		for _, p := range m.Patches {
 			if !strings.Contains(p.New, "PLANTED") {
 				t.Errorf("the mutant %s changes %s even if it is not selected", m.Name, p.File)
