@@ -70,7 +70,7 @@ func (q *quorate) Start(dir string) error {
 	}
 	clients, keepAlive := "", ""
 	if q.route != toMaster {
-		clients = ` clients="all" securityToken="bench"` // release 0.4 needs the token
+		clients = ` clients="all"`
 	}
 	if q.patient {
 		keepAlive = "?wireFormat.maxInactivityDuration=600000"

@@ -89,7 +89,6 @@ func main() {
 		work  = flag.String("workloads", "", "comma-separated workloads to run: "+strings.Join(workloadNames(workloads), ", ")+" (default: depends on -mode)")
 		mode  = flag.String("mode", "compare", "compare, wide, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp, idle, slow-disk or soak")
 		out   = flag.String("out", "", "also write the tables to this file")
-		pgo   = flag.String("pgo", "", "after the run, merge the directory of -profiles into this file")
 	)
 	flag.StringVar(&bodyKind, "body", "text", "content of message bodies: text (JSON records) or noise (incompressible bytes)")
 	flag.StringVar(&o.of, "of", "size,connections,depth", "comma-separated parameters to vary in mode growth")
@@ -136,14 +135,7 @@ func main() {
 	case *mode == "amqp":
 		o.systems = []string{"amqp", "rabbitmq-amqp", "artemis-amqp"}
 	}
-	if *pgo != "" && profiles == "" {
-		log.Fatal("-pgo needs -profiles")
-	}
-	err := run(*mode, o, *out)
-	if err == nil && *pgo != "" {
-		err = mergeProfiles(profiles, *pgo)
-	}
-	if err != nil {
+	if err := run(*mode, o, *out); err != nil {
 		log.Fatal(err)
 	}
 }
