@@ -7,13 +7,14 @@ LDFLAGS := -s -w -X github.com/quorate/quorate/internal/cli.Version=$(VERSION)
 # The commit of the latest release, from which a cluster can be upgraded node by node.
 export LAST_RELEASE := 3d078216
 
-# The build cache holds a package once for each set of compiler settings. All targets use these
-# settings, so that the dependencies are compiled only once, and once more for the race detector.
+# The build cache holds a package once for each set of compiler settings. All targets use these settings, so that
+# they share their compiled packages. Only the race detector and the simulation's runtime need copies of their own.
 export CGO_ENABLED := 0
 settings := -trimpath -gcflags=all=-dwarf=false
+# The compiler, the linker and the linters are a fifth faster if they collect garbage only when memory is short.
+fast_gc := env GOGC=off GOMEMLIMIT=1GiB
+settings += '-toolexec=$(fast_gc)'
 export GOFLAGS := $(filter-out $(settings),$(shell go env GOFLAGS)) $(settings)
-# The compiler and the linters are a fifth faster with fewer garbage collections.
-fast_gc := env GOGC=400
 # Maven runs only briefly, so the JVM's optimizing compiler costs more time than it saves.
 export MAVEN_OPTS += -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
@@ -21,64 +22,60 @@ export MAVEN_OPTS += -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 MAKEFLAGS += --no-print-directory
 
 ##@ Everyday work
-.PHONY: help build run test unit e2e lint fmt dist clean
+.PHONY: help build run test check unit race lint fmt dist vulncheck clean
 
 help:
 	@awk -F':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' Makefile
 
 build: ## build the static binary bin/quorate
-	$(fast_gc) go build -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
-	ln -sf quorate bin/activemq
+	@./scripts/build.sh -ldflags '$(LDFLAGS)' -o bin/quorate
+	@ln -sf quorate bin/activemq
 
-run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
-	@test -e bin/quorate || echo "Building bin/quorate. The first build takes several minutes and prints little."
-	@$(MAKE) build
+run: build ## build and run a three-node cluster on loopback; Ctrl-C stops it
 	./bin/quorate demo
 
-# e2e mostly waits, so the stages that need only the processor run beside it, at a lower priority.
-# The simulation comes last, because it can use all processors until its end.
-stages := deps build e2e unit lint simulation
-test: ## install the test dependencies, lint, and run the tests (10 to 30 minutes)
-	@./scripts/stage.sh .cache/test begin && $(MAKE) -k -j2 $(addprefix stage-,$(stages)); \
-	./scripts/stage.sh .cache/test summary $(stages)
-stage-e2e stage-unit stage-simulation stage-lint: stage-deps stage-build
+# Two stages run at a time. Tests of real processes mostly wait, so the stages that need only the processor run beside them.
+test: stages := build core unit simulation
+test: ## test the packages, simulated clusters and real processes; needs only Go
+check: stages := deps build e2e race lint seeds
+check: ## install what the other tests need (Debian), lint, and run those tests
+test check:
+	@./scripts/stage.sh .cache/$@ begin && $(MAKE) -k -j2 level=$@ $(addprefix stage-,$(stages)); \
+	./scripts/stage.sh .cache/$@ summary $(stages)
+stage-core stage-unit stage-simulation: stage-build
+stage-e2e stage-race stage-lint stage-seeds: stage-deps stage-build
 # -o keeps a stage from repeating the stages deps and build.
 stage-%:
-	@./scripts/stage.sh .cache/test run $* $(MAKE) $(addprefix -o ,$(filter-out $*,deps build)) $*
+	@./scripts/stage.sh .cache/$(level) run $* $(MAKE) $(addprefix -o ,$(filter-out $*,deps build)) $*
 
 # Randomized tests use a fixed seed. Set QUORATE_SEED to try another.
-unit e2e simulation: export QUORATE_SEED ?= 1
-# $(call packages,GROUP) lists one of the groups into which scripts/packages.sh divides the tests.
+unit race core e2e simulation seeds: export QUORATE_SEED ?= 1
+# $(call packages,GROUP...) lists groups into which scripts/packages.sh divides the tests.
 packages = $(or $(shell ./scripts/packages.sh $(1)),$(error the group $(1) has no packages))
+# Go caches the results of the package tests, so a package runs again only after a change that can affect it.
+package_test := nice -n 4 go test -vet=off -p 3 -parallel 4 -timeout 30m
+
+unit: ## run the package tests, or only those of PACKAGES
+	@$(package_test) $(or $(PACKAGES),$(call packages,concurrent sequential))
 
 # By default, the race detector delays the exit of each test binary by one second. It also maps new memory for each
 # allocation of a large message, which costs a tenth of the processor time in the broker's tests.
-unit: export GORACE ?= atexit_sleep_ms=10 clear_shadow_mmap_threshold=4194304
-unit: race_test = ./scripts/gotest.sh $$race -p 3 -parallel 4 -timeout 30m
-# Tests in real time would starve on a busy machine, so only the others yield the processor to e2e.
-# With -o, Go keeps the test binaries and links only those that have changed. Their names must differ.
-unit: all = nice -n 4 $(race_test) -o .cache/bin/virtual/ $(call packages,virtual) || status=1; \
-	CGO_ENABLED=0 nice -n 4 ./scripts/gotest.sh -p 3 $(call packages,sequential) || status=1; \
-	$(race_test) -o .cache/bin/realtime/ $(call packages,realtime) && exit $$status
-unit: ## run the package tests with the race detector, or only those of PACKAGES
-	@if command -v cc >/dev/null; then race=$$(go run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
-	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
-	status=0; $(if $(PACKAGES),$(race_test) $(PACKAGES),$(all))
-
-# A timer slack of 1 ms lets Linux merge the wake-ups of the many idle nodes, which saves a tenth of the processor time.
-e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
-	@echo 1000000 2>/dev/null >/proc/self/timerslack_ns; \
-	./scripts/gotest.sh -o .cache/bin/e2e/ -p 2 -parallel 4 -timeout 30m $(call packages,e2e)
-	@go -C test/bench test -vet=off -count=1 .
+race: export GORACE ?= atexit_sleep_ms=10 clear_shadow_mmap_threshold=4194304
+race: ## run the package tests, or only those of PACKAGES, with the race detector; needs a C compiler
+	@flags=$$(go run ./internal/testkit/overlay/raceflags) && \
+	CGO_ENABLED=1 $(package_test) $$flags $(or $(PACKAGES),$(call packages,concurrent))
 
 lint: ## run all linters
-	@nice $(fast_gc) $(MAKE) -k lint-go lint-static lint-other
+	@nice $(MAKE) -k lint-go lint-static lint-other
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')
 
 dist: ## build archives, .deb and .rpm for Linux on ARCHS (amd64 arm64), and archives for OTHERS (macOS, Windows)
 	VERSION=$(VERSION) ./scripts/dist.sh
+
+vulncheck: ## look up the program's packages in Go's database of vulnerabilities
+	go tool -modfile=tools/go.mod govulncheck -scan package $(ARGS) ./cmd/quorate ./client
 
 clean: ## remove bin, dist and .cache
 	rm -rf bin dist .cache
@@ -113,14 +110,33 @@ test-all: ## run every long test at a modest size, or only those in SUITES
 $(manual_suites): test-%:
 	@./scripts/suite.sh suite $*
 
-##@ Parts of test and lint
-.PHONY: deps simulation lint-go lint-static lint-other lint-systems
+##@ Parts of test, check and lint
+.PHONY: deps core e2e simulation seeds lint-go lint-static lint-other lint-systems
 
-deps: ## install the linters and the programs that `make test` uses (Debian)
+deps: ## install the linters and the programs that `make check` uses (Debian)
 	./scripts/deps.sh
 
-simulation: ## simulate clusters in virtual time with a fixed number of seeds
-	nice ./scripts/gotest.sh -timeout 30m $(call packages,simulation)
+# The tests of package test that run in core. They need only Go and no root. All its other tests run in e2e.
+core_tests := TestKillMaster/peers TestPauseMaster/peers TestTraffic TestMessaging TestMQTTFailover TestTransfer \
+	TestClientsOnSlavesSurviveKill TestClusterRestart TestRecoverAfterLostMajority TestSingleNode
+empty :=
+core_pattern := $(subst $(empty) ,|,$(subst /,$$/^,$(core_tests:%=^%$$)))
+# A timer slack of 1 ms lets Linux merge the wake-ups of the many idle nodes, which saves a tenth of the processor time.
+process_test := echo 1000000 2>/dev/null >/proc/self/timerslack_ns; ./scripts/gotest.sh -p 2 -parallel 4 -timeout 30m
+
+core: build ## test the main promises with real processes
+	@status=0; $(process_test) -run '$(core_pattern)' ./test || status=1; \
+	$(process_test) $(call packages,core) && exit $$status
+
+e2e: build ## run the other tests of real processes, with ZooKeeper, third-party clients and a browser
+	@$(process_test) -skip '$(core_pattern)' $(call packages,e2e)
+	@go -C test/bench test -vet=off .
+
+simulation: ## simulate clusters in virtual time with the first seeds
+	@nice ./scripts/gotest.sh -timeout 30m -skip TestMoreSeeds $(call packages,simulation)
+
+seeds: ## simulate clusters with further seeds
+	@nice ./scripts/gotest.sh -timeout 30m -run TestMoreSeeds ./test/sim
 
 # go mod tidy also needs modules that no build uses. If it cannot fetch them, it prints
 # an error and no diff, and the check passes.
@@ -131,7 +147,7 @@ lint-go: lint-systems ## run gofmt, go mod tidy, go vet and lint-systems
 	go -C test/bench vet ./...
 
 lint-static: ## run staticcheck
-	go tool -modfile=tools/go.mod staticcheck ./...
+	GOGC=400 go tool -modfile=tools/go.mod staticcheck ./...
 
 lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 	./scripts/lint.sh

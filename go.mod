@@ -2,7 +2,7 @@ module github.com/quorate/quorate
 
 go 1.27.0
 
-// npm changes this directory while `make test` lists the Go packages.
+// npm changes this directory while `make check` lists the Go packages.
 ignore ./test/clients/node
 
 require (

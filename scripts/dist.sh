@@ -40,7 +40,7 @@ archive() {
 	system=$1 ARCH=$2
 	rm -rf "$STAGE"
 	mkdir -p "$STAGE/bin" "$STAGE/conf/samples" "$STAGE/deploy"
-	CGO_ENABLED=0 GOOS=$system GOARCH=$ARCH go build -trimpath -pgo="${PGO:-cmd/quorate/cpu.pgo}" -ldflags "-s -w -X github.com/quorate/quorate/internal/cli.Version=$VERSION" -o "$STAGE/bin/" ./cmd/quorate
+	CGO_ENABLED=0 GOOS=$system GOARCH=$ARCH go build -trimpath -ldflags "-s -w -X github.com/quorate/quorate/internal/cli.Version=$VERSION" -o "$STAGE/bin/" ./cmd/quorate
 	if [ "$system" != windows ]; then
 		ln -s quorate "$STAGE/bin/activemq"
 		cp -R dist/stage/share "$STAGE/"

@@ -1,4 +1,4 @@
 #!/bin/sh
-# Runs `go test` with the settings that all make targets share. `make lint` runs go vet, and a cached
-# result would hide an intermittent failure. GOGC speeds up the compiler, and does not reach the tests.
-GOGC=400 exec go test -vet=off -count=1 -exec 'env -u GOGC' "$@"
+# Runs `go test` without its cache of results, for tests that start other programs or choose a new seed.
+# `make lint` runs go vet.
+exec go test -vet=off -count=1 "$@"

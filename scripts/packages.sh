@@ -10,21 +10,21 @@ cd "$(dirname "$0")/.."
 # Slow packages come first in their group. Within a tree, those are the packages with the most test files.
 #
 #   simulation  runs simulated clusters
-#   e2e         runs real processes, without the race detector. ZooKeeper's client library has a data
-#               race when it restores its watches after a reconnect (conn.go, lastZxid).
+#   concurrent  holds the package tests, which `make test` runs plainly and `make check` with the race detector
 #   sequential  starts no goroutine, so the race detector would only make it five times slower
-#   virtual     runs in virtual time, with the race detector
-#   realtime    holds all other packages, and runs with the race detector
+#   core        runs real processes in `make test`, and needs only Go
+#   e2e         runs real processes in `make check`, without the race detector. ZooKeeper's client library has a data
+#               race when it restores its watches after a reconnect (conn.go, lastZxid).
 table='
 simulation  test/sim/...
 sequential  internal/migrate internal/config/... internal/broker/queue internal/cluster/recovery internal/console/charts
 sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire internal/codec/payload internal/codec/stomp
 sequential  internal/console/messagejson
-sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping internal/security/keystore
-virtual     internal/broker/... internal/storage/store internal/protocol/mqtt internal/protocol/amqp internal/storage/wal
-virtual     test/client internal/storage/history
+sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping
+concurrent  internal/node internal/broker/... internal/storage/store internal/cli test/client
+core        test/released test/disks test/beside test/permissions test/payloads
 e2e         test internal/cluster/election/zookeeper test/combinations/... test/...
-realtime    internal/node ...
+concurrent  ...
 '
 
 module=$(go list -m)

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs the stages of `make test` and `make test-all`, and prints their summary. DIR receives the
-# output of each stage in NAME.log, and its result in NAME.result.
+# Runs the stages of `make test`, `make check` and `make test-all`, and prints their summary. DIR receives
+# the output of each stage in NAME.log, and its result in NAME.result.
 #
 #   scripts/stage.sh DIR begin
 #   scripts/stage.sh DIR run NAME COMMAND...
@@ -17,8 +17,10 @@ run() {
 	local name=$1 result=passed
 	shift
 	echo "[$(elapsed)] $name: started"
-	"$@" 2>&1 | tee "$dir/$name.log" | sed -nuE '/^(ok +|FAIL)\t|^deps: /p' || result=FAILED
-	echo "$result $(minutes $SECONDS)" >"$dir/$name.result"
+	"$@" 2>&1 | tee "$dir/$name.log" | sed -nuE '/^(ok +|FAIL)\t|^(deps|build): /p' || result=FAILED
+	# The second line has the user and system time of the finished children, as in 1m2.345s.
+	times >"$dir/$name.times"
+	echo "$result $SECONDS $(awk -F'[ms]' 'NR == 2 { print int(60 * ($1 + $3) + $2 + $4) }' "$dir/$name.times")" >"$dir/$name.result"
 	echo "[$(elapsed)] $name: $result"
 	[ $result = passed ]
 }
@@ -33,21 +35,22 @@ failures() {
 }
 
 summary() {
-	local name result time skipped table failed=0 format='%-22s %-8s %6s  %s\n'
+	local name result time processor skipped table all_processor=0 failed=0 format='%-22s %-8s %6s %10s  %s\n'
 	# shellcheck disable=SC2059
 	row() { table+=$(printf "$format" "$@")$'\n'; }
-	row stage result time
+	row stage result time processor
 	for name in "$@"; do
-		result='not run' time='' skipped=''
+		result='not run' time=0 processor=0 skipped=''
 		if [ -e "$dir/$name.result" ]; then
-			read -r result time <"$dir/$name.result"
+			read -r result time processor <"$dir/$name.result"
 			skipped=$(sed -nE 's/^ *--- SKIP: ([^ ]+).*/\1/p' "$dir/$name.log" | sort -u | paste -sd' ' | sed -E 's/^(.{100}).+/\1.../')
 		fi
 		[ "$result" != FAILED ] || failures "$dir/$name.log"
 		[ "$result" = passed ] || failed=$((failed + 1))
-		row "$name" "$result" "$time" "${skipped:+skipped: $skipped}"
+		all_processor=$((all_processor + processor))
+		row "$name" "$result" "$(minutes "$time")" "$(minutes "$processor")" "${skipped:+skipped: $skipped}"
 	done
-	row total '' "$(elapsed)" "logs: $dir"
+	row total '' "$(elapsed)" "$(minutes $all_processor)" "logs: $dir"
 	printf '\n%s\nStages: %d passed, %d failed\n' "$table" $(($# - failed)) $failed
 	[ $failed = 0 ]
 }
@@ -55,7 +58,7 @@ summary() {
 case $action in
 begin)
 	mkdir -p "$dir"
-	rm -f "$dir"/*.log "$dir"/*.result
+	rm -f "$dir"/*.log "$dir"/*.result "$dir"/*.times
 	date +%s >"$dir/began"
 	;;
 run) run "${@:3}" ;;

@@ -27,8 +27,8 @@ func pause(ctx context.Context, t *testing.T, c *proc.Cluster, master *proc.Node
 	c.Attached(ctx, master, mark)
 }
 
-// TestTraffic runs all kinds of traffic while masters are killed, and checks the history at least
-// twice. QUORATE_TRAFFIC is the duration (two rounds by default), QUORATE_KINDS is a comma-separated list
+// TestTraffic runs all kinds of traffic in all four protocols while masters are killed, and checks the history
+// at least twice. QUORATE_TRAFFIC is the duration (two rounds by default), QUORATE_KINDS is a comma-separated list
 // of kinds, and QUORATE_RATE is the number of messages per second.
 func TestTraffic(t *testing.T) {
 	t.Parallel()
@@ -42,9 +42,13 @@ func TestTraffic(t *testing.T) {
 	}
 	rate, _ := strconv.ParseFloat(os.Getenv("QUORATE_RATE"), 64) // 0: the default
 	ctx := timeout(t, d+4*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
+	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, AMQP: true, MQTT: true})
 	startComplete(ctx, t, c)
-	s := load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), Rate: rate, Seed: seed.Of(t), Kinds: kinds, Depths: c.Depths})
+	s := load.StartAll(ctx, load.Traffic{
+		Addrs: c.Addrs(), MQTT: c.MQTT(), Rate: rate, Seed: seed.Of(t), Kinds: kinds, Depths: c.Depths,
+		OpenWire: load.OpenWire{Addrs: c.OpenWire(), Share: 0.3},
+		AMQP:     load.OpenWire{Addrs: c.AMQP(), Share: 0.3},
+	})
 	defer s.Stop()
 	check := func() {
 		begun := time.Now()

@@ -30,7 +30,7 @@ func buildImage(t *testing.T) {
 	goEnv := command(t, "go", "env").run
 	base := regexp.MustCompile(`FROM (\S+)`).FindStringSubmatch(read("../../Containerfile"))[1]
 	recipe := filepath.Join(t.TempDir(), "Containerfile")
-	write(t, recipe, fmt.Sprintf("FROM scratch\nCOPY . /\nENV PATH=/go/bin:/usr/bin GOMODCACHE=/modules GOCACHE=/cache GOPROXY=off PGO=off GOFLAGS=%q\n", goEnv("GOFLAGS")))
+	write(t, recipe, fmt.Sprintf("FROM scratch\nCOPY . /\nENV PATH=/go/bin:/usr/bin GOMODCACHE=/modules GOCACHE=/cache GOPROXY=off GOFLAGS=%q\n", goEnv("GOFLAGS")))
 	build := podman(t).with("build", "--format=docker", "--pull-never", "--network=none", "--layers=false")
 	for _, p := range []program{
 		build.with("--tag", base, "--file", recipe, debian),

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// The summary decides the exit status of make test, so it must fail for a stage that failed or
+// The summary decides the exit status of make test and make check, so it must fail for a stage that failed or
 // did not run.
 func TestStageSummary(t *testing.T) {
 	dir := t.TempDir()
@@ -23,7 +23,7 @@ func TestStageSummary(t *testing.T) {
 		{[]string{"begin"}, true, `^$`},
 		{[]string{"run", "good", "echo", "--- SKIP: TestRoot (0s)"}, true, `good: started\n.* good: passed`},
 		{[]string{"run", "bad", "sh", "-c", "echo '--- FAIL: TestLoss'; exit 1"}, false, `bad: FAILED`},
-		{[]string{"summary", "good"}, true, `good +passed .* skipped: TestRoot\n`},
+		{[]string{"summary", "good"}, true, `good +passed +\d+:\d\d +\d+:\d\d  skipped: TestRoot\n`},
 		{[]string{"summary", "good", "bad"}, false, `(?s)FAIL: TestLoss.*bad +FAILED.*1 passed, 1 failed`},
 		{[]string{"begin"}, true, `^$`},
 		{[]string{"summary", "good"}, false, `good +not run`},
@@ -49,40 +49,46 @@ func output(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// Every package with tests runs once in make test. This test also fails if a pattern of
-// scripts/packages.sh selects nothing, because make then fails.
+// Every package with tests runs in make test or in make check, and the tests of real processes run only once.
+// This test also fails if a pattern of scripts/packages.sh selects nothing, because make then fails.
 func TestEachPackageRunsOnce(t *testing.T) {
 	runs := map[string]int{}
-	binaries := map[string]string{}
-	commands := output(t, "make", "--dry-run", "-o", "build", "e2e", "unit", "simulation")
-	for _, command := range regexp.MustCompile(`gotest\.sh([^|&\n]*)`).FindAllStringSubmatch(commands, -1) {
-		args := strings.Fields(command[1])
-		keep := slices.Index(args, "-o")
-		for _, arg := range args {
-			if !strings.HasPrefix(arg, "./") {
-				continue
-			}
-			runs[arg]++
-			if keep < 0 {
-				continue
-			}
-			binary := args[keep+1] + path.Base(arg) + ".test"
-			if other, taken := binaries[binary]; taken {
-				t.Errorf("%s and %s both write %s: rename one, or move it to another group", other, arg, binary)
-			}
-			binaries[binary] = arg
-		}
+	for arg := range strings.FieldsSeq(output(t, "make", "--dry-run", "-o", "build", "core", "unit", "simulation", "e2e")) {
+		runs[arg]++
 	}
+	runs["./test"]-- // core and e2e divide its tests between them
 	tested := output(t, "go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...")
 	for name := range strings.FieldsSeq(tested) {
 		dir := strings.Replace(name, "github.com/quorate/quorate", ".", 1)
 		if runs[dir] != 1 {
-			t.Errorf("make test runs %s %d times, want once", dir, runs[dir])
+			t.Errorf("the stages run %s %d times, want once", dir, runs[dir])
 		}
 	}
 }
 
-// make test runs some packages without the race detector, because they start no goroutine.
+// The stage core selects its tests by name, and e2e skips those names in all its packages. Each name must
+// therefore exist, and only in package test.
+func TestCoreTestsExist(t *testing.T) {
+	command := output(t, "make", "--dry-run", "-o", "build", "core")
+	names := regexp.MustCompile(`\bTest\w+`).FindAllString(command, -1)
+	if len(names) == 0 {
+		t.Fatalf("the stage core names no test: %s", command)
+	}
+	others := strings.Fields(output(t, "scripts/packages.sh", "e2e"))
+	for _, name := range names {
+		var found []string
+		for file := range strings.FieldsSeq(output(t, "git", "grep", "-lF", "func "+name+"(", "--", "*_test.go")) {
+			if dir := "./" + path.Dir(file); slices.Contains(others, dir) {
+				found = append(found, dir)
+			}
+		}
+		if !slices.Equal(found, []string{"./test"}) {
+			t.Errorf("%s is in the packages %v, want only ./test", name, found)
+		}
+	}
+}
+
+// Some packages never run with the race detector, because they start no goroutine.
 func TestSequentialPackages(t *testing.T) {
 	sequential := strings.Fields(output(t, "scripts/packages.sh", "sequential"))
 	for file := range strings.FieldsSeq(output(t, "git", "grep", "-lE", `^\s*go [a-zA-Z]|\.Go\(`, "--", "*.go", ":!*_test.go")) {

@@ -88,13 +88,10 @@ func TestSeeds(t *testing.T) {
 	run(t, bin, first, length)
 }
 
-// failedSeeds have each found a fault. Other sources change the schedule of a seed, but not its
-// cluster, its kinds of rounds and its flows.
-var failedSeeds = []uint64{9, 30, 54, 56, 70, 82, 131, 148, 187, 328, 70045, 80022, 111160, 111385, 140064, 155102, 165384, 210123, 220372, 220511, 320665, 340380, 400302, 810344, 810807, 890575, 920140, 960135, 970522, 970954, 990453, 1020406, 1031014, 1070046, 1100130, 1140055, 1400626, 1410237, 1600589, 1751186, 2030289, 2280357, 2430308, 2450110, 2650282, 11476993428, 11476993555, 92963446235, 408657785752, 408657785956, 859919105310}
-
-func TestFailedSeeds(t *testing.T) {
-	bin := build(t)
-	for _, seed := range failedSeeds {
+// TestMoreSeeds runs seeds that follow those of TestSeeds. It belongs to make check.
+func TestMoreSeeds(t *testing.T) {
+	bin, first := build(t), seed.Of(t)+coverageSeeds
+	for seed := first; seed < first+moreSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			o, err := Run(t.Context(), bin, seed, How{Mutant: mutant})
@@ -119,6 +116,8 @@ const (
 	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
 	// segments.
 	coverageSeeds = 60
+	// moreSeeds is the number of seeds of TestMoreSeeds.
+	moreSeeds = 50
 )
 
 // run runs consecutive seeds on all processors. After minSeeds and the time limit, a seed starts
