@@ -246,7 +246,7 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 		}
 		depth++
 		bytes += uint64(len(e.header)) + uint64(e.size)
-		if e.size == 0 || e.lost() && listsHole(v.db, k) {
+		if v.hasNoBody(k, &e) {
 			return nil
 		}
 		if e.shared {
@@ -255,6 +255,11 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 		return v.ownBody(q.home, p, &e, bodies)
 	})
 	return depth, bytes, errors.Join(err, bodies.Close())
+}
+
+// hasNoBody reports whether the entry at key has an empty body, or stands for a lost entry whose body is unknown.
+func (v *verifier) hasNoBody(key []byte, e *entryRecord) bool {
+	return e.size == 0 || e.lost() && listsHole(v.db, key)
 }
 
 // ownBody checks that the body of an entry exists. The bodies iterator advances along with the
@@ -387,7 +392,8 @@ func (v *verifier) refs() error {
 
 func (v *verifier) queueRef(id bodyID, r ref) error {
 	q, p := QueueID(r.a), Pos{r.lane, Seq(r.b)}
-	b, c, err := v.db.Get(appendPosKey(nil, q, inEntries, p))
+	key := appendPosKey(nil, q, inEntries, p)
+	b, c, err := v.db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		v.report("body %d/%d is referenced by message %s of queue %d, which does not exist", id.index, id.offset, p, q)
 		return nil
@@ -405,6 +411,9 @@ func (v *verifier) queueRef(id bodyID, r ref) error {
 	}
 	if owner := v.homes[q]; owner == nil || p.Seq <= owner.purged {
 		return nil // the entry only awaits the cleanup of its tombstone
+	}
+	if v.hasNoBody(key, &e) {
+		return nil
 	}
 	return v.sharedSize(id, uint64(e.size))
 }
