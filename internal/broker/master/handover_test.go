@@ -239,6 +239,7 @@ func TestDetachedObjectsExpire(t *testing.T) {
 	}
 	r.quiet()
 	r.b.current().detached.expire(time.Now().Add(2 * time.Hour))
+	r.until("the messages have left", func() bool { return r.b.Totals().Count(ledger.NotResumed) >= 3 }) // see endUnclaimed
 	r.quiet()
 	if n := r.b.Totals().Count(ledger.NotResumed); n != 3 {
 		t.Errorf("%d messages left as not_resumed, want 3", n)
