@@ -19,7 +19,7 @@ var caches = []Limit{
 		Beyond: "The key set is refused, and the cached keys stay in use."},
 	{Resource: "Response of a token issuer", Scope: "request", Source: "security/oauth.maxDocument", Unit: Bytes,
 		Beyond: "The response is refused, and the cached keys stay in use."},
-	{Resource: "Queues with a history for the console's charts", Scope: "node", Source: "console/history.MaxQueues",
+	{Resource: "Queues with a history for the console's charts", Scope: "node", Source: "console/charts.MaxQueues",
 		Beyond: "The queues with the fewest pending, arriving and leaving messages have no history."},
 	{Resource: "History of all queues for the console's charts", Scope: "node", Value: ChartMemory.Base, Unit: Bytes,
 		Beyond: "The queues with the lowest load lose their history."},
