@@ -78,11 +78,11 @@ func TestBrowser(t *testing.T) {
 	page.Visit(consoles[master], "#/queues/orders")
 	page.Run(`{
 		const real = window.fetch, parts = [{done: 0, busy: 0, left: 1000}, {done: 7, busy: 0, left: 1000}];
-		const error = "the operation is incomplete: some processed, 1000 skipped";
+		const problem = {code: "incomplete", error: "any words", detail: "1000 skipped"};
 		window.fetch = async (url, init) => {
 			if (url.includes("/count?")) return Response.json({messages: 1007});
 			if (url.includes("/preview/")) return Response.json({});
-			return url.includes("/move?") ? Response.json({error, done: parts.shift()}, {status: 409}) : real(url, init);
+			return url.includes("/move?") ? Response.json({...problem, done: parts.shift()}, {status: 409}) : real(url, init);
 		};
 	}`)
 	page.Press("Move …")

@@ -285,8 +285,7 @@ The master stops delivering, waits up to two seconds for acknowledgements, and d
 clients, which have to reconnect. It passes the non-persistent messages on, up to
 usage.handoverLimit. It also passes on the temporary destinations and non-durable
 subscriptions of OpenWire clients with failover. The command prints how many messages were
-passed on, and how many were discarded. Nothing is passed on while a node runs an earlier
-version.
+passed on, and how many were discarded.
 
 With clients="all", connections and their open transactions stay open instead.
 

@@ -101,7 +101,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	r = r.Clone(r.Context())
 	r.URL.Scheme, r.URL.Host = "http", "node"
-	for _, name := range []string{"Authorization", "Cookie", "Expect"} { // the stream may be unencrypted
+	for _, name := range []string{"Authorization", "Cookie", "Expect"} { // the other node needs no credentials
 		r.Header.Del(name)
 	}
 	r.Header.Set(callerHeader, base64.StdEncoding.EncodeToString(caller))
