@@ -26,6 +26,9 @@ var patientOptions = quorateclient.Options{Login: "app", Passcode: "secret", Dia
 
 // quorate runs the binary and returns its combined output.
 func quorate(ctx context.Context, args ...string) (string, error) {
+	if args[0] == "backup" { // it would lower its priority, and starve on a busy machine
+		return patiently(ctx, args...)
+	}
 	bin, err := proc.Binary()
 	if err != nil {
 		return "", err
@@ -34,15 +37,21 @@ func quorate(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// succeeds runs a command with long timeouts. If the command fails, the error contains its output.
-func succeeds(ctx context.Context, args ...string) error {
+// patiently is like quorate, but the command has long timeouts and keeps its priority.
+func patiently(ctx context.Context, args ...string) (string, error) {
 	bin, err := proc.LabBinary()
 	if err != nil {
-		return err
+		return "", err
 	}
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Env = append(os.Environ(), laborders.LongTimeouts+"=1")
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// succeeds runs a command with long timeouts. If the command fails, the error contains its output.
+func succeeds(ctx context.Context, args ...string) error {
+	if out, err := patiently(ctx, args...); err != nil {
 		return fmt.Errorf("quorate %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
 	return nil
