@@ -253,7 +253,7 @@ func (f *flow) canceled() {
 			jobs++
 			due := time.Now().Add(delay)
 			send("destination", "/queue/"+f.name, "persistent", "true", "duplicate-id", c.newID(), "AMQ_SCHEDULED_DELAY", fmt.Sprint(delay.Milliseconds()))
-			send("destination", "/topic/ActiveMQ.Scheduler.Management", "AMQ_SCHEDULER_ACTION", "REMOVEALL",
+			send("destination", "/topic/ActiveMQ.Scheduler.Management", "persistent", "false", "AMQ_SCHEDULER_ACTION", "REMOVEALL",
 				"ACTION_START_TIME", fmt.Sprint(due.Add(-day/2).UnixMilli()), "ACTION_END_TIME", fmt.Sprint(due.Add(day/2).UnixMilli()))
 		}
 		c.disconnect()
