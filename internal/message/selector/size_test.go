@@ -8,6 +8,7 @@ import (
 
 func liveHeap() int {
 	runtime.GC()
+	runtime.GC() // a sync.Pool keeps its contents for one collection
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc)
