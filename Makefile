@@ -34,15 +34,15 @@ build: ## build the static binary bin/quorate
 run: build ## build and run a three-node cluster on loopback; Ctrl-C stops it
 	./bin/quorate demo
 
-# Two stages run at a time. Tests of real processes mostly wait, so the stages that need only the processor run beside them.
+# Tests of real processes mostly wait, so the stages that need only the processor run beside them, at a lower priority.
 test: stages := build core unit simulation
 test: ## test the packages, simulated clusters and real processes; needs only Go
 check: stages := deps build e2e race lint seeds
 check: ## install what the other tests need (Debian), lint, and run those tests
 test check:
-	@./scripts/stage.sh .cache/$@ begin && $(MAKE) -k -j2 level=$@ $(addprefix stage-,$(stages)); \
+	@./scripts/stage.sh .cache/$@ begin && $(MAKE) -k -j3 level=$@ $(addprefix stage-,$(stages)); \
 	./scripts/stage.sh .cache/$@ summary $(stages)
-stage-core stage-unit stage-simulation: stage-build
+stage-core stage-unit: stage-build
 stage-e2e stage-race stage-lint stage-seeds: stage-deps stage-build
 # -o keeps a stage from repeating the stages deps and build.
 stage-%:

@@ -22,7 +22,7 @@ sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire inte
 sequential  internal/console/messagejson
 sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping
 concurrent  internal/node internal/broker/... internal/storage/store internal/cli test/client
-core        test/released test/disks test/beside test/permissions test/payloads
+core        test/released test/beside test/permissions test/payloads
 e2e         test internal/cluster/election/zookeeper test/combinations/... test/...
 concurrent  ...
 '

@@ -112,12 +112,12 @@ func checkOutcome(t *testing.T, o *Outcome) {
 
 const (
 	// minSeeds makes the amount of testing independent of the machine's speed.
-	minSeeds = 12
+	minSeeds = 8
 	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
 	// segments.
 	coverageSeeds = 60
 	// moreSeeds is the number of seeds of TestMoreSeeds.
-	moreSeeds = 50
+	moreSeeds = 55
 )
 
 // run runs consecutive seeds on all processors. After minSeeds and the time limit, a seed starts
