@@ -133,7 +133,7 @@ e2e: build ## run the other tests of real processes, with ZooKeeper, third-party
 	@go -C test/bench test -vet=off .
 
 simulation: ## simulate clusters in virtual time with the first seeds
-	@nice ./scripts/gotest.sh -timeout 30m -skip TestMoreSeeds $(call packages,simulation)
+	@nice -n 4 ./scripts/gotest.sh -timeout 30m -skip TestMoreSeeds $(call packages,simulation)
 
 seeds: ## simulate clusters with further seeds
 	@nice ./scripts/gotest.sh -timeout 30m -run TestMoreSeeds ./test/sim
