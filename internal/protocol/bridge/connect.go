@@ -54,6 +54,7 @@ func isRefusal(err error) bool {
 // runOnce connects and forwards messages until a connection fails or ctx is done.
 func (b *Bridge) runOnce(ctx context.Context) error {
 	defer b.near.registry.vacate(b)
+	changed := b.near.registry.changed() // before the remote broker lists its subscriptions
 	flows, err := b.connect(ctx)
 	if err != nil {
 		b.setState(err)
@@ -75,7 +76,7 @@ func (b *Bridge) runOnce(ctx context.Context) error {
 	}
 	connected, disconnect := context.WithCancel(ctx)
 	var upkeep sync.WaitGroup
-	upkeep.Go(func() { b.drainLeftovers(connected, flows) })
+	upkeep.Go(func() { b.drainLeftovers(connected, flows, changed) })
 	upkeep.Go(func() { b.verifySubscribers(connected, flows[0]) })
 	err = b.watch(ctx, flows)
 	disconnect()

@@ -36,14 +36,14 @@ type drain struct {
 	done chan error // receives nil when all subscriptions are deleted
 }
 
-// drainLeftovers returns when ctx ends.
-func (b *Bridge) drainLeftovers(ctx context.Context, flows []*flow) {
+// drainLeftovers returns when ctx ends. changed is closed at the first change of the bridges that the flows' lists may lack.
+func (b *Bridge) drainLeftovers(ctx context.Context, flows []*flow, changed <-chan struct{}) {
 	d := &drainer{b: b, flows: flows, drains: map[leftover]*drain{}}
 	defer d.running.Wait()
 	defer b.reportLeftovers("")
 	tick := time.NewTicker(minRetryDelay)
 	defer tick.Stop()
-	changed, waiting := b.near.registry.changed(), []leftover(nil)
+	var waiting []leftover
 	for n, due := 0, true; ; n++ {
 		if d.takeLists() || due || len(waiting) > 0 {
 			waiting = d.round(ctx, n > 0) // at first, the broker of another connector is usually unknown
@@ -56,7 +56,11 @@ func (b *Bridge) drainLeftovers(ctx context.Context, flows []*flow) {
 		case <-ctx.Done():
 			return
 		}
-		if due && d.lists != [2]int{} { // an ActiveMQ may send no list
+		if !due {
+			continue
+		}
+		d.takeLists()            // the first list may have arrived during the wait
+		if d.lists != [2]int{} { // an ActiveMQ may send no list
 			if list, err := b.readList(ctx, flows[0].address); err == nil { // otherwise the next connection finds the rest
 				d.takeLists() // an older list of a flow must not replace this one
 				d.remote = list.SubscriptionInfos
