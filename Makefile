@@ -11,7 +11,7 @@ export LAST_RELEASE := 3d078216
 # they share their compiled packages. Only the race detector and the simulation's runtime need copies of their own.
 export CGO_ENABLED := 0
 settings := -trimpath -gcflags=all=-dwarf=false
-# The compiler, the linker and the linters are a fifth faster if they collect garbage only when memory is short.
+# The compiler is faster if it collects garbage only when memory is short.
 fast_gc := env GOGC=off GOMEMLIMIT=1GiB
 settings += '-toolexec=$(fast_gc)'
 export GOFLAGS := $(filter-out $(settings),$(shell go env GOFLAGS)) $(settings)

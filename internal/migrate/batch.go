@@ -83,7 +83,8 @@ func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 func (m *mover) retrySmaller(move func() error) error {
 	for {
 		err := move()
-		if !refusedWith(err, wording.TransactionLimit) || m.lastBatch < 2 || m.batchLimit == 1 || m.connectionLost() {
+		canShrink := m.lastBatch >= 2 && m.batchLimit != 1
+		if !refusedWith(err, wording.TransactionLimit) || !canShrink || m.connectionLost() {
 			return err
 		}
 		m.batchLimit = max(cmp.Or(m.batchLimit, batchBytes)/16, 1)

@@ -6,7 +6,7 @@
 // a code can travel, use that instead.
 package wording
 
-// The broker's refusals that a migration, an import or a bridge tells apart. OpenWire has one exception class for all
+// The broker's refusals that a migration, an import or a bridge distinguishes. OpenWire has one exception class for all
 // limits, and one for all invalid requests.
 const (
 	MessageLimit     = "the limit for one message"
@@ -41,7 +41,7 @@ const (
 	ReachPage            = "the reach continues with "
 )
 
-// The header "message" of the STOMP errors that the Go client tells apart.
+// The header "message" of the STOMP errors that the Go client distinguishes.
 const (
 	MalformedFrame     = "Malformed frame."
 	InvalidDestination = "Invalid destination."
