@@ -82,12 +82,7 @@ func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	case *wire.KeepAliveInfo:
 		c.answerKeepAlive(d)
 	case *wire.ShutdownInfo:
-		if c.bc != nil {
-			c.bc.SignOff()
-		}
-		if !c.Turns.Blocked() { // otherwise readFailed closes the connection after the queued commands
-			c.End(nil)
-		}
+		c.shutDown()
 	case *wire.BrokerInfo:
 		c.handleBrokerInfo(d)
 		c.answer(r, nil)

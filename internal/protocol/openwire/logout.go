@@ -88,3 +88,19 @@ func (c *connection) resetLogin() bool {
 	clear(c.mu.emptyTxs)
 	return true
 }
+
+// shutDown handles a ShutdownInfo. The Java client's failover transport ignores the end of the socket from then on, and
+// repeats a failed write of another thread forever, under the lock that its close needs. That client therefore closes the
+// socket first, which it does without waiting for the broker.
+func (c *connection) shutDown() {
+	if c.bc != nil {
+		c.bc.SignOff()
+	}
+	if c.Turns.Blocked() {
+		return // readFailed closes the connection after the queued commands
+	}
+	if socket, ok := c.conn.(interface{ Linger() }); ok && c.failover && c.out.outgoing.java {
+		socket.Linger()
+	}
+	c.End(nil)
+}

@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
@@ -162,4 +163,38 @@ func TestLogoutWaitsForABlockedSendOfAClosedSession(t *testing.T) {
 			t.Errorf("received %v, want the refusal of the second message", got.Type())
 		}
 	})
+}
+
+// A lingeringConn records a call of Linger.
+type lingeringConn struct {
+	net.Conn
+	lingers bool
+}
+
+func (c *lingeringConn) Linger() { c.lingers = true }
+
+// Only the Java client with a failover URL closes its socket first. Its client ID is free at once all the same.
+func TestShutdownLeavesTheSocketToAFailoverClient(t *testing.T) {
+	for name, c := range map[string]struct {
+		options           wire.Options
+		failover, lingers bool
+	}{
+		"Java with failover": {javaOptions, true, true},
+		"Java":               {javaOptions, false, false},
+		".NET with failover": {dotNetOptions, true, false},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			n, lingered := solo.Start(t, master.Config{}), make(chan bool, 2)
+			address := n.Serve(func(ctx context.Context, conn net.Conn) {
+				socket := &lingeringConn{Conn: conn}
+				_ = Serve(ctx, socket, n.Clients(), Options{}) // the client observes any error
+				lingered <- socket.lingers
+			})
+			loginWith(t, address, "c", c.options, func(i *wire.ConnectionInfo) { i.FaultTolerant = c.failover }).write(&wire.ShutdownInfo{})
+			if got := <-lingered; got != c.lingers {
+				t.Errorf("the socket lingers: %v, want %v", got, c.lingers)
+			}
+			login(t, address, "d", func(i *wire.ConnectionInfo) { i.ClientID = "c" })
+		})
+	}
 }

@@ -30,6 +30,7 @@ type Conn struct {
 	cancel       context.CancelFunc // cancels ctx, because the handler may be blocked on something other than the socket
 	rejectReason string             // written before rejected is set
 	rejected     atomic.Bool
+	lingers      atomic.Bool // see Linger
 
 	dismisser atomic.Pointer[duplex.Dismisser] // nil before the login
 
@@ -71,6 +72,9 @@ func (c *Conn) TryWrite(b []byte) int {
 func (c *Conn) Close() error {
 	if c.rejected.Load() {
 		return nil
+	}
+	if c.lingers.Load() {
+		return c.SetDeadline(time.Unix(1, 0))
 	}
 	return c.closeWithAlert()
 }
@@ -204,6 +208,7 @@ func (s *Server) admit(c *Conn) (full string, ok bool) {
 	}
 	s.mu.conns[c] = struct{}{}
 	s.room.open++
+	s.room.reclaimLocked()
 	c.halfOpenElem = s.mu.halfOpen.PushBack(c)
 	c.loginTimer = time.AfterFunc(s.cfg.LoginTimeout, func() { s.loginTimedOut(c) })
 	return full, true
@@ -241,8 +246,18 @@ func (s *Server) release(c *Conn) {
 	c.cancel()
 	_ = c.Close()
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.releaseLocked(c)
+	lingers := c.lingers.Load() && !c.rejected.Load()
+	if lingers {
+		s.room.lingering[c] = struct{}{}
+		if s.mu.draining || s.mu.closed {
+			c.closeSocket()
+		}
+	}
+	s.mu.Unlock()
+	if lingers {
+		c.linger()
+	}
 }
 
 func (s *Server) releaseLocked(c *Conn) {

@@ -25,6 +25,7 @@ type ConnLimit struct {
 	mu         sync.Mutex // guards the connections of all servers that share the limit
 	rejectDone *sync.Cond // uses mu; signaled when rejecting decreases or a server stops
 	servers    map[*Server]struct{}
+	lingering  map[*Conn]struct{} // see Conn.Linger
 	open       int
 	rejecting  int
 }
@@ -34,7 +35,7 @@ type ConnLimit struct {
 // maxRejecting rejections are in progress. The process therefore needs maxRejecting file
 // descriptors, plus one per server, in addition to limit.
 func NewConnLimit(limit, maxRejecting int, full string) *ConnLimit {
-	r := &ConnLimit{limit: limit, maxRejecting: max(maxRejecting, 1), fullMessage: full, servers: make(map[*Server]struct{})}
+	r := &ConnLimit{limit: limit, maxRejecting: max(maxRejecting, 1), fullMessage: full, servers: make(map[*Server]struct{}), lingering: make(map[*Conn]struct{})}
 	r.rejectDone = sync.NewCond(&r.mu)
 	return r
 }

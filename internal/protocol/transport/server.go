@@ -245,6 +245,7 @@ func (s *Server) stopping() bool {
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.draining = true
+	s.closeLingeringLocked()
 	s.room.rejectDone.Broadcast()
 	l := s.mu.listener
 	s.mu.Unlock()
@@ -278,6 +279,7 @@ func (s *Server) Close() error {
 	for c := range s.mu.conns {
 		c.closeSocket()
 	}
+	s.closeLingeringLocked()
 	s.mu.Unlock()
 	if l != nil {
 		l.Close()
