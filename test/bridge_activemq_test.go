@@ -15,6 +15,7 @@ import (
 
 	quorateclient "github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/internal/testkit/proxy"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
@@ -25,7 +26,7 @@ type network struct {
 	ctx       context.Context
 	cluster   *proc.Cluster
 	neighbour *proc.Node
-	proxy     *tcpProxy
+	proxy     *proxy.Proxy
 	urls      [2]string // client URLs of the cluster and of ActiveMQ
 }
 
@@ -37,14 +38,14 @@ func startNetwork(ctx context.Context, t *testing.T, nodes int) *network {
 		t.Fatal(err)
 	}
 	port := strconv.Itoa(ports[0])
-	n := &network{T: t, ctx: ctx, proxy: newTCPProxy(t, "127.0.0.1:"+port)}
+	n := &network{T: t, ctx: ctx, proxy: proxy.New(t, "127.0.0.1:"+port)}
 	n.neighbour = &proc.Node{Name: "neighbour", Dir: t.TempDir(), Binary: "java"}
 	n.neighbour.Args = []string{"-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", classes, "Neighbour", port, filepath.Join(n.neighbour.Dir, "kahadb")}
 	proc.Cleanup(t, []*proc.Node{n.neighbour})
 	n.cluster = proc.New(t, proc.Setup{Nodes: nodes, OpenWire: true, Elements: `<destinationPolicy><policyMap><policyEntries><policyEntry queue=">">
 		<networkBridgeFilterFactory><conditionalNetworkBridgeFilterFactory replayWhenNoConsumers="true" replayDelay="0"/></networkBridgeFilterFactory>
 	</policyEntry></policyEntries></policyMap></destinationPolicy><networkConnectors>
-		<networkConnector name="both" duplex="true" uri="static:(tcp://` + n.proxy.address + `)?initialReconnectDelay=50&amp;maxReconnectDelay=500"/>
+		<networkConnector name="both" duplex="true" uri="static:(tcp://` + n.proxy.Address + `)?initialReconnectDelay=50&amp;maxReconnectDelay=500"/>
 	</networkConnectors>`})
 	n.urls = [2]string{"failover:(tcp://" + strings.Join(n.cluster.OpenWire(), ",tcp://") + ")", "failover:(tcp://127.0.0.1:" + port + "?wireFormat.maxInactivityDuration=30000)"}
 	n.startNeighbour()
@@ -165,7 +166,7 @@ var networkFaults = []struct {
 		}
 		n.startNeighbour()
 	}},
-	{"the connection is cut", func(n *network) { n.proxy.cut() }},
+	{"the connection is cut", func(n *network) { n.proxy.Cut() }},
 }
 
 func (n *network) restart(m *proc.Node, end func(*proc.Node) error) {

@@ -1,0 +1,97 @@
+import javax.jms.Connection;
+import javax.jms.ConnectionFactory;
+import javax.jms.Destination;
+import javax.jms.JMSException;
+import javax.jms.Message;
+import javax.jms.MessageConsumer;
+import javax.jms.MessageProducer;
+import javax.jms.Session;
+import javax.jms.TextMessage;
+import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.qpid.jms.JmsConnectionFactory;
+
+/** A JMS application without a framework. After an exception, it closes its connection and opens another. */
+final class Client {
+    private static final int PACE_MS = 250;
+
+    private final Application app;
+    private final String role;
+    private boolean connected;
+
+    Client(Application app) {
+        this.app = app;
+        role = app.name().substring(app.name().indexOf('-') + 1);
+    }
+
+    void run() throws InterruptedException {
+        ConnectionFactory factory = app.url().contains("amqp:") ? new JmsConnectionFactory(app.url()) : new ActiveMQConnectionFactory(app.url());
+        while (true) {
+            try (Connection connection = factory.createConnection()) {
+                work(connection);
+            } catch (JMSException e) {
+                if (connected) { // the number of failed attempts to connect only measures the pause
+                    app.say("exception", e);
+                }
+            }
+            connected = false;
+            app.waitBeforeRetry();
+        }
+    }
+
+    private void work(Connection connection) throws JMSException, InterruptedException {
+        String name = app.name();
+        if (role.equals("durable")) {
+            connection.setClientID(name);
+        }
+        connection.start();
+        Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
+        switch (role) {
+            case "queue" -> receive(session.createConsumer(session.createQueue(name)));
+            case "durable" -> receive(session.createDurableSubscriber(session.createTopic(name), name));
+            case "topic" -> receive(session.createConsumer(session.createTopic(name)));
+            case "sender" -> send(session, session.createQueue(name + ".out"), null);
+            case "request" -> send(session, session.createQueue(name), listenForReplies(connection));
+            default -> throw new IllegalArgumentException(name);
+        }
+    }
+
+    private void ready() {
+        connected = true;
+        app.say("ready", "");
+    }
+
+    private void receive(MessageConsumer consumer) throws JMSException, InterruptedException {
+        ready();
+        for (Message message = consumer.receive(); message != null; message = consumer.receive()) {
+            app.say("got", app.process(message));
+        }
+        throw new JMSException("the consumer was closed");
+    }
+
+    private Destination listenForReplies(Connection connection) throws JMSException {
+        Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
+        Destination replies = session.createTemporaryQueue();
+        session.createConsumer(replies).setMessageListener(reply -> {
+            try {
+                app.say("got", ((TextMessage) reply).getText());
+            } catch (JMSException e) {
+                app.say("exception", e);
+            }
+        });
+        return replies;
+    }
+
+    private void send(Session session, Destination to, Destination replyTo) throws JMSException, InterruptedException {
+        MessageProducer producer = session.createProducer(to);
+        ready();
+        while (true) {
+            String key = app.name() + "/" + System.currentTimeMillis(); // differs from the keys of earlier processes
+            Message message = session.createTextMessage(key);
+            message.setJMSReplyTo(replyTo);
+            producer.send(message);
+            app.say("sent", key);
+            app.useDatabase();
+            Thread.sleep(PACE_MS);
+        }
+    }
+}
