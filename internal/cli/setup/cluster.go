@@ -107,8 +107,9 @@ func (c *Cluster) ConsoleURLs() []string {
 }
 
 // javaTimeouts make ActiveMQ's Java client leave a silent node while it connects. Only soTimeout ends a TLS handshake.
-// The client also waits that long when it closes a silent TLS connection, so a longer one slows each failover.
-const javaTimeouts = "nested.connectionTimeout=2000&nested.soTimeout=2000&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
+// It must exceed the six seconds of the inactivity check. Clients before 6.3.2 take a read timeout for a sign of life,
+// and all clients drop the part of a frame that they have read before it.
+const javaTimeouts = "nested.connectionTimeout=2000&nested.soTimeout=7000&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
 
 // SpringSettings returns the lines of SpringFile, except for the password.
 func (c *Cluster) SpringSettings() []string {
