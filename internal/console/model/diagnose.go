@@ -170,6 +170,10 @@ func (q *diagnosis) isFull(c master.ConsumerStats) bool {
 	return c.Unread || c.Outstanding > 0 && (atPrefetch || holdsAll)
 }
 
+// hungRemedy does not suggest closing the connection, because a client that reconnects restores the hung consumer.
+const hungRemedy = "check why these clients do not acknowledge messages, and restart their applications; " +
+	"or add abortSlowAckConsumerStrategy to the queue's policy and run 'quorate config reload --all', which closes such consumers"
+
 // checkHungConsumers reports consumers that hold messages, and have stopped reading or acknowledging. A consumer that has
 // only just received its messages gets no blame, because on a quiet queue it has had nothing to acknowledge.
 func (q *diagnosis) checkHungConsumers() {
@@ -187,7 +191,7 @@ func (q *diagnosis) checkHungConsumers() {
 		}
 	}
 	if len(hung) > 0 {
-		q.reportHeld(hung, "hold messages without acknowledging them", "check why these clients do not acknowledge messages, or close their connections")
+		q.reportHeld(hung, "hold messages without acknowledging them", hungRemedy)
 	} else if len(starting) > 0 {
 		q.reportHeld(starting, "have just received their messages, and may still be processing them", "wait ten seconds before you suspect these clients")
 	}
