@@ -59,7 +59,7 @@ var connectorKeys = []Key{
 		Type: "factor", Default: "1", set: factor(func(t *target) *float64 { return &t.conn.HeartBeatGrace }, 1, 100),
 		Doc: "A STOMP client is disconnected after it has been silent for three heart-beat intervals times this factor."},
 	{Name: "connector.maxInactivityDuration", XML: []string{pathOption + "wireFormat.maxInactivityDuration"},
-		Type: "duration", Without: "2s for a silent broker, and 30s for a silent client", set: duration(newInactivity, 0, 24*time.Hour),
+		Type: "duration", Without: "2s for a silent node of a cluster, and otherwise 30s", set: duration(newInactivity, 0, 24*time.Hour),
 		Doc: "The broker disconnects an OpenWire client after twice this time of silence. The Java client leaves a silent broker after two to three times this time. A client can request a shorter time. Each side sends data at least once in every third of this time. 0 disables both timeouts. STOMP uses heart-beats instead."},
 	{Name: "connector.maxInactivityDurationInitalDelay", XML: []string{pathOption + "wireFormat.maxInactivityDurationInitalDelay"},
 		Type: "duration", Without: "`maxInactivityDuration`, but at most 10s", set: duration(func(t *target) *time.Duration { return &t.conn.InitialDelay }, 0, 24*time.Hour),

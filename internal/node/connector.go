@@ -133,7 +133,7 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 		opts := openwire.Options{
 			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, Now: n.env.Now, MaxFrame: n.maxFrame(cfg), Logger: n.log,
 			Inactivity: inactivityOption(cfg.Inactivity), InitialDelay: cfg.InitialDelay, Loose: !cfg.TightEncoding, NoCache: !cfg.Cache, Newest: cfg.Version, Oldest: cfg.OldestVersion, Steal: cfg.Steal, UserIDs: n.cfg.Messaging.UserIDs,
-			MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
+			MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose, Standalone: !n.hasReplicas(),
 		}
 		opts.URL, opts.Cluster = n.ownURL(cfg), new(openwire.Cluster)
 		set.clusterClients = append(set.clusterClients, clusterClients{cfg, opts.Cluster})

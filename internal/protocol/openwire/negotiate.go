@@ -9,7 +9,7 @@ import (
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
-// promptInactivity is the inactivity duration that the broker offers by default. A client adopts the
+// promptInactivity is the inactivity duration that a cluster offers by default. A client adopts the
 // smaller of the two offers, so the Java client leaves a silent node after four to six seconds. A shorter
 // time would be slower: a client that finds no new master tries the silent node, and waits 30 s for it.
 const promptInactivity = 2 * time.Second
@@ -19,7 +19,11 @@ const maxInitialDelay = 10 * time.Second
 
 // offeredInactivity returns the interval at which clients are asked to check the broker. 0 means never.
 func (o *Options) offeredInactivity() time.Duration {
-	return max(0, cmp.Or(o.Inactivity, min(timing.Timeout(promptInactivity), wire.DefaultInactivity)))
+	usual := wire.DefaultInactivity
+	if !o.Standalone {
+		usual = min(timing.Timeout(promptInactivity), usual)
+	}
+	return max(0, cmp.Or(o.Inactivity, usual))
 }
 
 // patience returns how long a client may be silent. The short default offer does not apply to this

@@ -23,6 +23,7 @@ func TestInactivity(t *testing.T) {
 		offer, delay, agreed, closed time.Duration
 	}{
 		"defaults":             {client: 30 * s, offer: 2 * s, delay: 2 * s, agreed: 2 * s, closed: 60 * s},
+		"a standalone node":    {broker: Options{Standalone: true}, client: 30 * s, offer: 30 * s, delay: 10 * s, agreed: 30 * s, closed: 60 * s},
 		"a patient client":     {client: time.Hour, offer: 2 * s, delay: 2 * s, agreed: 2 * s, closed: 60 * s},
 		"an impatient client":  {client: 9 * s, offer: 2 * s, delay: 2 * s, agreed: 2 * s, closed: 18 * s},
 		"a client below offer": {client: 1500 * time.Millisecond, offer: 2 * s, delay: 2 * s, agreed: 1500 * time.Millisecond, closed: 3 * s},

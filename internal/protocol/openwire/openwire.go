@@ -71,6 +71,9 @@ type Options struct {
 	// Inactivity is the inactivity duration for both directions, and a negative value disables the
 	// checks. With zero, the client checks the broker every 2 s, and the broker the client every 30 s.
 	Inactivity time.Duration
+	// Standalone means that no other node can take over. A client gains nothing by leaving early, so it
+	// checks the broker every 30 s by default.
+	Standalone bool
 	// InitialDelay is how long a client may wait before it starts its inactivity checks. Zero means
 	// the offered inactivity duration, but at most 10 s.
 	InitialDelay time.Duration
