@@ -77,6 +77,7 @@ type connection struct {
 	branchEnds   branchEnds
 	seenMessages seenMessages
 	aliases      aliases
+	leaks        leaks
 	wireCache    wireCache
 
 	mu struct {

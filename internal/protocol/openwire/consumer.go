@@ -17,6 +17,7 @@ type consumer struct {
 	c          *connection
 	id         wire.ConsumerID
 	from       message.Destination
+	selector   string
 	browser    bool
 	closed     atomic.Bool  // no more deliveries are written
 	browseDone atomic.Bool  // the browser has received all messages
@@ -34,6 +35,8 @@ type consumer struct {
 	prefetch policyPrefetch
 	batches  batchProbe
 	flush    flushState
+
+	leak leakState // only the reading goroutine uses it
 
 	doubtsOldCopies atomic.Bool // a ConsumerControl may have provoked the acknowledgement of an earlier connection's messages
 }
@@ -55,7 +58,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("ConsumerInfo has no consumer id or no destination")
 	}
-	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), browser: info.Browser}
+	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), selector: info.Selector, browser: info.Browser}
 	k.acks.stray.possible = c.reconnected && (mayBeRestored || c.newest.Load() == 0) // an earlier consumer of the replay may have deliveries already
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,

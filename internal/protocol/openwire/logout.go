@@ -83,6 +83,7 @@ func (c *connection) resetLogin() bool {
 	c.queues = sessionQueues{}
 	c.queues.init()
 	c.xaReplay.reset()
+	c.leaks = leaks{}
 	c.newest.Store(0)
 	clear(c.mu.producers)
 	clear(c.mu.emptyTxs)

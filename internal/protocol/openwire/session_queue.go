@@ -213,6 +213,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 		return l, false
 	}
 	c.reopenWindow(d)
+	c.watchLeaks(d)
 	if !c.mayBeReplayedAck(d) { // further replayed transactions may follow it
 		c.xaReplay.note(d)
 	}
