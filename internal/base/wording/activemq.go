@@ -17,4 +17,5 @@ const (
 	// The Java client begins the cause of a poison acknowledgement with one of these if it has seen the message before.
 	SuppressedDuplicate   = "Suppressing duplicate delivery on connection"
 	UntransactedDuplicate = "Duplicate non transacted delivery"
+	PooledDuplicate       = "Duplicate delivery to"
 )

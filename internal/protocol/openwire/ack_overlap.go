@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
-	"github.com/quorate/quorate/internal/message"
 )
 
 // overlaps recovers the messages of a Java consumer that works in a second XA branch while its first is unresolved. The
@@ -73,12 +72,4 @@ func (k *consumer) sweepOverlaps() {
 	if len(o.refused) > 0 {
 		time.AfterFunc(strayWait, k.sweepOverlaps)
 	}
-}
-
-// followsOverlap reports whether sweepOverlaps may have returned a message that k has received from d. The consumers of
-// a queue on one connection share the client's duplicate detection.
-func (k *consumer) followsOverlap(d message.Destination) bool {
-	return slices.ContainsFunc(k.c.consumersOf(nil), func(other *consumer) bool {
-		return other.acks.overlaps.returned.Load() > 0 && (other == k || other.sharesQueue(d))
-	})
 }

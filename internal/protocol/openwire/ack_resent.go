@@ -169,9 +169,9 @@ func (r *redeliveries) overtaken(list []broker.Unacked, last messageKey, strict 
 }
 
 // adoptRedeliveries adds a redelivery to the index of resent messages if the acknowledgement names
-// its old copy. The caller holds k.calls.
+// its old copy. A connection consumer gives the redelivery to another session, so the two copies stay apart. The caller holds k.calls.
 func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
-	if !k.c.reconnected {
+	if !k.c.reconnected || k.pooled() {
 		return
 	}
 	b := &k.acks

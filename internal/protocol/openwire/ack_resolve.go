@@ -13,10 +13,11 @@ import (
 const maxPriority = 9
 
 // An ackState holds the state that a consumer needs to map an acknowledgement to deliveries.
-// consumer.calls guards all fields except priorities, confirms, redeliveries and the atomic ones of stray.
+// consumer.calls guards all fields except redeliveries and the atomic ones.
 type ackState struct {
 	priorities atomic.Uint32 // a bit for each priority that was delivered
 	confirms   atomic.Bool   // see consumesOutsideBranch
+	mode       atomic.Int32  // an ackMode
 
 	scratch   []broker.Unacked    // reused by consumer.unacked
 	ambiguous map[uint64]struct{} // deliveries that an ambiguous range may have covered

@@ -97,7 +97,7 @@ func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx broker.Tx)
 // followsStray reports whether an acknowledgement may be a further confirmation by a client that has dropped the suspects.
 func (k *consumer) followsStray(id *wire.MessageID, delivery uint64) bool {
 	s := &k.acks.stray
-	if _, isAlias := cutAlias(id.ProducerID.ConnectionID); isAlias || s.cleared || len(s.suspects) == 0 || k.isOldCopy(id) || k.sub.Fresh(delivery) || s.index(delivery) >= 0 {
+	if hasAlias(id) || s.cleared || len(s.suspects) == 0 || k.isOldCopy(id) || k.sub.Fresh(delivery) || s.index(delivery) >= 0 {
 		return false
 	}
 	for _, x := range slices.Backward(s.suspects) { // the last ones may have landed in a transaction that never ends

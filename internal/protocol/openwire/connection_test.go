@@ -371,7 +371,7 @@ func TestUnknownInTransaction(t *testing.T) {
 }
 
 // TestDuplicateInTransaction rejects a duplicate in a transacted session. The transaction that
-// first received the message may have been rolled back, so the message must be kept.
+// first received the message may have been rolled back, so the message must come again.
 func TestDuplicateInTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		_, p := sendAndReconnect(t, "1", "2")
@@ -383,8 +383,7 @@ func TestDuplicateInTransaction(t *testing.T) {
 		a.TransactionID = tx
 		p.write(a)
 		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
-		p.consume("ActiveMQ.DLQ", 2, 10)
-		p.receive("1")
+		p.receiveAlias("1+1")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
@@ -18,27 +19,34 @@ import (
 // A Java client remembers the messages that it has received. If a message is redelivered after a
 // failover, the client rejects it as a duplicate, without reporting whether the application
 // finished processing the first delivery. Perhaps only the acknowledgement was lost, or perhaps
-// another consumer is still working on the message. ActiveMQ dead-letters such a message. Quorate
-// keeps it assigned to the client until one of these events:
+// another consumer is still working on the message. ActiveMQ dead-letters such a message.
 //
+// If the first copy may belong to a transaction, the client gets the message again at once, under an alias. That
+// transaction has not committed, or the message would be gone, and only one commit can consume the message.
+//
+// Otherwise the message stays assigned to the client until one of these events:
+//
+//   - The client shows that it uses transactions; see mayBeInTransactionLocked.
 //   - The client acknowledges the copy from the earlier connection. The message is then consumed.
 //     The acknowledgement may also arrive before the rejection.
 //   - Every consumer of the message's queue on this connection has made progress, which means that
 //     it has acknowledged a message that was delivered on this connection. No consumer can then
 //     still be working on the rejected message. The message is dead-lettered, because the
 //     application may have failed to process it. Individual acknowledgements do not count as
-//     progress, because they say nothing about other messages.
+//     progress, because they say nothing about other messages. A connection consumer cannot show
+//     progress, so the broker waits for it only for pooledWait.
 //
 // A consumer that acknowledges in batches gets the message again under an alias instead of a dead
 // letter. It has processed most such messages, and JMS lets it receive duplicates [JMS 1.1 §4.4.11].
 //
-// If neither happens, the message is redelivered with the redelivered flag after the connection
+// If none of that happens, the message is redelivered with the redelivered flag after the connection
 // closes. The message is also dead-lettered, as in ActiveMQ, in these cases:
 //
 //   - A consumer of its queue closed without making progress and may have left the message
-//     unfinished, or a consumer of its queue uses transactions.
+//     unfinished.
 //   - The consumer that rejected it has closed, and the next consumer rejects it too. Every further
 //     consumer would do the same.
+//   - The client rejects maxAliases aliases, or its protocol version has none.
 //   - The message has entered its queue a second time, for example because an operator moved it
 //     back from the dead letter queue.
 
@@ -46,17 +54,23 @@ const (
 	maxTracked    = 10_000 // limit on tracked messages, such as those in seenMessages.acked
 	maxReturned   = 10_000 // limit on seenMessages.returned
 	maxUnfinished = 1000   // limit on seenMessages.unfinished
+	maxAliases    = 3      // limit on the rejected aliases of one message
 )
+
+// pooledWait is the time for a session of an application server to finish the first copy of a rejected message.
+const pooledWait = 30 * time.Second
 
 // seenMessages tracks the messages that the client received before this connection.
 type seenMessages struct {
 	numRejected atomic.Int32 // len(rejected)
+	transacts   atomic.Bool  // see noteTransactions
 
 	mu         sync.Mutex
 	rejected   map[copyKey]rejectedDuplicate
 	acked      map[copyKey]struct{}             // the old copy was acknowledged, and the new copy is not yet rejected
 	returned   map[copyKey]struct{}             // rejected by a consumer that has since closed
 	unfinished map[message.Destination]struct{} // destinations of consumers that closed without making progress
+	aliases    map[messageKey]int               // the number of rejected aliases
 }
 
 // A copyKey identifies a message in one queue, or for one consumer of a topic. Virtual topics and
@@ -90,6 +104,7 @@ type rejectedDuplicate struct {
 	delivery    uint64
 	destination message.Destination
 	key         messageKey
+	overdue     time.Time // the end of pooledWait
 }
 
 // A progress describes how a consumer has acknowledged messages that were delivered on this
@@ -103,12 +118,23 @@ const (
 	progressTransacted                 // in a transaction, so its earlier messages may have been rolled back
 )
 
-// rejectsDuplicate reports whether a is a Java client's rejection of a message that it has already
+// An ackMode describes how a consumer has consumed its latest message, whichever connection has delivered it.
+type ackMode = int32
+
+const (
+	modeUnknown ackMode = iota
+	modePlain           // outside a transaction
+	modeTransacted
+)
+
+// duplicateCauses are the beginnings of the texts with which ActiveMQ's clients reject a duplicate.
+var duplicateCauses = []string{wording.SuppressedDuplicate, wording.UntransactedDuplicate, wording.PooledDuplicate}
+
+// rejectsDuplicate reports whether a is a client's rejection of a message that it has already
 // received.
 func rejectsDuplicate(a *wire.MessageAck) bool {
 	return a.AckType == wire.AckPoison && a.PoisonCause != nil &&
-		(strings.HasPrefix(a.PoisonCause.Message, wording.SuppressedDuplicate) ||
-			strings.HasPrefix(a.PoisonCause.Message, wording.UntransactedDuplicate))
+		slices.ContainsFunc(duplicateCauses, func(cause string) bool { return strings.HasPrefix(a.PoisonCause.Message, cause) })
 }
 
 // handleDuplicate returns the outcome for a message that the client has rejected as a duplicate.
@@ -119,14 +145,15 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 		return broker.Outcome{Result: broker.Kept}
 	case k.fresh(delivery):
 		return giveUp(" after it re-entered this queue")
-	case (k.acksIndividuallyInTransactions() || k.followsOverlap(k.destinationOf(a))) && c.agreed.Version >= textViewVersion:
-		c.aliases.add(keyOf(a.LastMessageID))
-		return broker.Outcome{Result: broker.Returned}
+	case hasAlias(a.LastMessageID) && c.seenMessages.countAlias(keyOf(a.LastMessageID)) >= maxAliases:
+		return giveUp(" under several identities")
+	case k.acks.mode.Load() == modeTransacted:
+		return c.deliverAgain(keyOf(a.LastMessageID))
 	case delivery == 0:
 		return broker.Outcome{Result: broker.Kept}
 	}
 	key, h := k.copyOf(a, a.LastMessageID), &c.seenMessages
-	r := rejectedDuplicate{consumer: k, delivery: delivery, destination: k.destinationOf(a), key: key.messageKey}
+	r := rejectedDuplicate{consumer: k, delivery: delivery, destination: k.destinationOf(a), key: key.messageKey, overdue: time.Now().Add(pooledWait)}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if _, ok := h.acked[key]; ok {
@@ -145,7 +172,43 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 	}
 	h.rejected[key] = r
 	h.numRejected.Store(int32(len(h.rejected)))
+	if k.pooled() {
+		time.AfterFunc(pooledWait, c.settleDuplicates)
+	}
 	return broker.Outcome{Result: broker.Kept}
+}
+
+func hasAlias(id *wire.MessageID) bool {
+	_, isAlias := cutAlias(id.ProducerID.ConnectionID)
+	return isAlias
+}
+
+// countAlias records the rejection of an alias, and returns how many the message has had.
+func (h *seenMessages) countAlias(key messageKey) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, known := h.aliases[key]; h.aliases == nil || !known && len(h.aliases) >= maxTracked {
+		h.aliases = make(map[messageKey]int)
+	}
+	h.aliases[key]++
+	return h.aliases[key]
+}
+
+// deliverAgain returns the outcome that gives a rejected duplicate another delivery, which the client accepts.
+func (c *connection) deliverAgain(key messageKey) broker.Outcome {
+	if c.agreed.Version < textViewVersion {
+		return giveUp(", and may not have processed the first delivery")
+	}
+	c.aliases.add(key)
+	return broker.Outcome{Result: broker.Returned}
+}
+
+// noteTransactions records that the client may have received messages in a transaction that does not commit, although
+// none of its open consumers may show that.
+func (c *connection) noteTransactions() {
+	if h := &c.seenMessages; !h.transacts.Load() && !h.transacts.Swap(true) {
+		c.settleDuplicates()
+	}
 }
 
 // giveUp returns the outcome that dead-letters a rejected duplicate.
@@ -159,33 +222,54 @@ func (k *consumer) fresh(delivery uint64) bool {
 	return k.sub != nil && k.sub.Fresh(delivery)
 }
 
-// decideLocked returns the outcome for a rejected duplicate. known is false while any consumer that
-// may still be processing the first delivery has not acknowledged a message of this connection.
+// decideLocked returns the outcome for a rejected duplicate. known is false while a consumer may still be
+// processing the first delivery outside a transaction.
 func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outcome broker.Outcome, known bool) {
-	outcome = giveUp(", and may have failed to process the first delivery")
-	for d := range h.unfinished {
-		if consumesFrom(d, r.destination) {
-			outcome = giveUp(", and closed a consumer that may not have finished processing it")
+	c := r.consumer.c
+	holders := slices.DeleteFunc(slices.Clone(all), func(k *consumer) bool { return k != r.consumer && !k.sharesQueue(r.destination) })
+	if h.mayBeInTransactionLocked(r, holders) {
+		return c.deliverAgain(r.key), true
+	}
+	if slices.ContainsFunc(holders, r.awaits) {
+		return outcome, false
+	}
+	needsAlias := func(k *consumer) bool { return k.lazy.Load() || k.pooled() && k.acks.mode.Load() == modeUnknown }
+	switch {
+	case slices.ContainsFunc(holders, needsAlias):
+		return c.deliverAgain(r.key), true
+	case h.isUnfinishedLocked(r.destination):
+		return giveUp(", and closed a consumer that may not have finished processing it"), true
+	}
+	return giveUp(", and may have failed to process the first delivery"), true
+}
+
+// mayBeInTransactionLocked reports whether the first copy may belong to a transaction. holders are the open consumers
+// that may have received it. Where a consumer has not shown its mode, the rest of the connection decides.
+func (h *seenMessages) mayBeInTransactionLocked(r *rejectedDuplicate, holders []*consumer) bool {
+	anyHas := func(mode ackMode) bool {
+		return slices.ContainsFunc(holders, func(k *consumer) bool { return k.acks.mode.Load() == mode })
+	}
+	unknown := anyHas(modeUnknown) || h.isUnfinishedLocked(r.destination)
+	return anyHas(modeTransacted) || unknown && h.transacts.Load()
+}
+
+// awaits reports whether k may still be processing the first copy.
+func (r *rejectedDuplicate) awaits(k *consumer) bool {
+	if k.pooled() {
+		return time.Now().Before(r.overdue)
+	}
+	progress := k.progress.Load()
+	return progress == progressUnknown || progress == progressModeOpen
+}
+
+// isUnfinishedLocked reports whether a closed consumer may have left a message of d unfinished.
+func (h *seenMessages) isUnfinishedLocked(d message.Destination) bool {
+	for from := range h.unfinished {
+		if consumesFrom(from, d) {
+			return true
 		}
 	}
-	lazy := false
-	for _, k := range all {
-		if k != r.consumer && !k.sharesQueue(r.destination) {
-			continue
-		}
-		switch k.progress.Load() {
-		case progressUnknown, progressModeOpen:
-			return outcome, false
-		case progressTransacted:
-			outcome = giveUp(", and the transaction of the first delivery may have been rolled back")
-		}
-		lazy = lazy || k.lazy.Load()
-	}
-	if c := r.consumer.c; lazy && c.agreed.Version >= textViewVersion {
-		c.aliases.add(r.key)
-		return broker.Outcome{Result: broker.Returned}, true
-	}
-	return outcome, true
+	return false
 }
 
 // sharesQueue reports whether the consumer may have received a message of queue d. It returns false
@@ -213,12 +297,15 @@ func consumesFrom(from, d message.Destination) bool {
 // acknowledgement takes effect. It settles the rejected duplicates whose outcome the
 // acknowledgement decides.
 func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bool) {
-	next := progressAcked
+	next, mode := progressAcked, modePlain
 	switch {
 	case transacted:
-		next = progressTransacted
+		next, mode = progressTransacted, modeTransacted
 	case k.leavesModeOpen(a):
 		next = progressModeOpen
+	}
+	if k.acks.mode.Load() != mode {
+		k.acks.mode.Store(mode)
 	}
 	onThisConnection := c.delivery(a.LastMessageID.BrokerSequenceID) != 0
 	if onThisConnection && a.AckType != wire.AckIndividual && !k.pooled() && k.progress.Load() != next {
@@ -291,7 +378,7 @@ func (h *seenMessages) dropLocked(key copyKey) {
 // settleDuplicates settles the rejected duplicates whose outcome is now known.
 func (c *connection) settleDuplicates() {
 	h := &c.seenMessages
-	if h.numRejected.Load() == 0 {
+	if h.numRejected.Load() == 0 || c.Turns.Closed() {
 		return
 	}
 	all := c.consumersOf(nil)
@@ -325,6 +412,9 @@ func (r *rejectedDuplicate) settle(outcome broker.Outcome) {
 func (h *seenMessages) consumerClosed(k *consumer, last int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if k.acks.mode.Load() == modeTransacted {
+		h.transacts.Store(true)
+	}
 	if k.progress.Load() == progressUnknown && last != wire.NothingDelivered && !k.browser {
 		h.markUnfinishedLocked(k.from)
 	}

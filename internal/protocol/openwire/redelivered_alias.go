@@ -13,11 +13,7 @@ import (
 // redelivered under a new identity, so that the client accepts them. Their JMSMessageID does not
 // change, except that the client adds a missing "ID:".
 //
-// Aliases are for consumers that acknowledge individually in transactions. Such a consumer never
-// shows that it has finished with earlier messages, so a rejected message would otherwise stay
-// assigned to it forever. The second delivery is safe, because only one commit can consume the
-// message. The messages of overlapping XA branches get aliases too; see overlaps. So do those of
-// consumers that acknowledge lazily; see seenMessages.
+// Aliases are for consumers that use transactions or acknowledge lazily; see seenMessages and strayAcks.
 type aliases struct {
 	count atomic.Int32 // len(keys)
 
@@ -70,12 +66,4 @@ func cutAlias(connection string) (original string, isAlias bool) {
 		return original, true
 	}
 	return connection, false
-}
-
-// acksIndividuallyInTransactions reports whether the consumer has sent an individual
-// acknowledgement in a transaction on this connection.
-func (k *consumer) acksIndividuallyInTransactions() bool {
-	k.calls.Lock()
-	defer k.calls.Unlock()
-	return k.acks.tx != nil
 }

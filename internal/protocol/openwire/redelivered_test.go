@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
@@ -310,4 +311,115 @@ func TestRestoredConsumerShowsItsMode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// receiveAlias reads a delivery, and checks that the client would not take it for a duplicate.
+func (p *peer) receiveAlias(text string) *wire.MessageDispatch {
+	p.t.Helper()
+	d := p.receive(text)[0]
+	if !hasAlias(d.Message.MessageID) {
+		p.t.Fatalf("the message has the ID %v, which the client would reject again", d.Message.MessageID)
+	}
+	return d
+}
+
+// A duplicate whose first copy may be in a transaction is processed, whether the client shows its transactions before
+// or after the rejection.
+func TestDuplicateOfATransactionComesAgain(t *testing.T) {
+	for name, showTransaction := range map[string]func(p *peer, old *wire.MessageDispatch){
+		"XA branch":       func(p *peer, _ *wire.MessageDispatch) { p.steps(branchID("x"), wire.Begin, "done") },
+		"rollback":        func(p *peer, _ *wire.MessageDispatch) { p.finish(1, wire.Rollback) },
+		"acknowledgement": func(p *peer, old *wire.MessageDispatch) { p.mustNotCommit(1, old) },
+	} {
+		for _, order := range []string{"before", "after"} {
+			solo.Run(t, name+"/"+order, func(t *testing.T) {
+				address, p, old, now := deliveredTwice(t)
+				if order == "before" {
+					showTransaction(p, old[0])
+				}
+				p.mustSucceed(duplicateAck(now[0]))
+				if order == "after" {
+					showTransaction(p, old[0])
+				}
+				p.ackAndFinish(2, wire.CommitOnePhase, p.receiveAlias("1+1"))
+				p.crashAndExpect(address, "2+1", "3+1")
+			})
+		}
+	}
+}
+
+// A transaction in another session does not repeat the work of a consumer that is known to use none.
+func TestDuplicateOfAPlainConsumerIsNotRepeated(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, p := sendAndReconnect(t, "1", "2")
+		p.consume("q", 1, 10)
+		got := p.receive("1+1", "2+1")
+		p.finish(1, wire.Rollback)
+		p.mustSucceed(ack(wire.AckStandard, got[1]))
+		p.mustSucceed(duplicateAck(got[0]))
+		p.consume("ActiveMQ.DLQ", 2, 10)
+		p.receive("1")
+	})
+}
+
+func TestRejectedAliasesEndInADeadLetter(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, p := sendAndReconnect(t, "1")
+		p.consume("q", 1, 10)
+		p.finish(1, wire.Rollback)
+		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
+		for range maxAliases {
+			p.mustSucceed(duplicateAck(p.receiveAlias("1+1")))
+		}
+		p.consume("ActiveMQ.DLQ", 2, 10)
+		p.receive("1")
+	})
+}
+
+// A session of an application server rejects the redelivery of a message that another session has received.
+func TestDuplicateOfAConnectionConsumer(t *testing.T) {
+	rejected := func(t *testing.T) (address string, p *peer, old *wire.MessageDispatch) {
+		n, address := serve(t, master.Config{}, Options{})
+		subscribe := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: pooledSession, Value: 1},
+			Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10}
+		p = login(t, address, "c", failover(false))
+		p.send("q", "1")
+		p.mustSucceed(subscribe)
+		old = p.receive("1")[0]
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		p.sent = 1
+		p.mustSucceed(subscribe)
+		a := duplicateAck(p.receive("1+1")[0])
+		a.PoisonCause.Message = "Duplicate delivery to ActiveMQSession {id=c:1,started=true}"
+		p.mustSucceed(a)
+		return address, p, old
+	}
+	solo.Run(t, "only the second copy commits", func(t *testing.T) {
+		address, p, old := rejected(t)
+		p.finish(1, wire.Rollback)
+		again := p.receiveAlias("1+1")
+		p.mustNotCommit(2, old)
+		p.ackAndFinish(3, wire.CommitOnePhase, again)
+		p.crashAndExpect(address)
+	})
+	solo.Run(t, "the first copy is acknowledged", func(t *testing.T) {
+		address, p, old := rejected(t)
+		p.mustSucceed(ack(wire.AckStandard, old))
+		p.crashAndExpect(address)
+	})
+	solo.Run(t, "nothing follows", func(t *testing.T) {
+		_, p, _ := rejected(t)
+		began := time.Now()
+		if p.receiveAlias("1+1"); time.Since(began) < pooledWait/2 {
+			t.Errorf("the first copy had only %v to finish", time.Since(began))
+		}
+	})
+	solo.Run(t, "the server uses no transactions", func(t *testing.T) {
+		_, p, _ := rejected(t)
+		p.send("q", "2")
+		p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
+		p.consume("ActiveMQ.DLQ", 2, 10)
+		p.receive("1")
+	})
 }

@@ -16,6 +16,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	}
 	if info.Step == wire.Rollback {
 		c.rolledBack.Store(true)
+		c.noteTransactions()
 	}
 	id, ok := info.TransactionID.(*wire.LocalTransactionID)
 	if x, ok := info.TransactionID.(*wire.XATransactionID); ok {
@@ -52,6 +53,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		return
 	}
 	if lostAcks {
+		c.noteTransactions()
 		tx.Fail(invalid("the acknowledgements of the transaction may have been lost in a reconnect"))
 	}
 	c.blocking(l, func() { tx.Commit(c.callback(r)) })

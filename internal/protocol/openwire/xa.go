@@ -235,6 +235,7 @@ func (c *connection) checkAcknowledged(l *sessionQueue, id *wire.XATransactionID
 // transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	c.xaReplay.usesXA.Store(true)
+	c.noteTransactions()
 	x, mayBeResent := xid(id), c.xaReplay.noteStep(id, info.Step)
 	branch, step := *id, info.Step
 	done := func(err error) {
