@@ -24,10 +24,10 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 		c.answer(r, invalid("unknown acknowledgement type %d", a.AckType))
 		return
 	}
-	if c.reconnected {
-		l.noteAck(a)
-	}
 	result, k := ackResults[a.AckType], c.consumer(a.ConsumerID)
+	if k != nil {
+		k.noteLocalAck(a)
+	}
 	repeats := k != nil && k.mayRepeatRange(l, a)
 	var tx broker.Tx
 	_, distributed := a.TransactionID.(*wire.XATransactionID)

@@ -18,6 +18,7 @@ type ackState struct {
 	priorities atomic.Uint32 // a bit for each priority that was delivered
 	confirms   atomic.Bool   // see consumesOutsideBranch
 	mode       atomic.Int32  // an ackMode
+	rangeIn    atomic.Int64  // the number of the latest local transaction with a range; see openRollbacks
 
 	scratch   []broker.Unacked    // reused by consumer.unacked
 	ambiguous map[uint64]struct{} // deliveries that an ambiguous range may have covered

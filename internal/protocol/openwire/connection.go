@@ -65,7 +65,6 @@ type connection struct {
 	byPriority atomic.Bool // an acknowledgement has shown that the client sorts its prefetched messages by priority
 	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks
 
-	warnedUnacked sync.Once // see checkAcknowledged
 	warnedResumed sync.Once // see noteBranchStep
 	warnedRanges  sync.Once // see warnOfRanges
 	warnedPart    sync.Once // see warnOfPart
@@ -75,6 +74,8 @@ type connection struct {
 	queues       sessionQueues
 	xaReplay     xaReplay // detects replayed XA branches
 	branchEnds   branchEnds
+	abandoned    abandonedBranches
+	rollbacks    openRollbacks
 	seenMessages seenMessages
 	aliases      aliases
 	leaks        leaks

@@ -222,9 +222,14 @@ func (c *connection) pull(d *wire.MessagePull) error {
 // a restored consumer, and would wait forever for the reply to its pull.
 func (c *connection) refusePull(d *wire.MessagePull) {
 	if c.reconnected && d.ConsumerID != nil && !c.IsEnding() && !c.Skipped() { // the next connection restores a skipped consumer
-		c.send(&wire.ConsumerControl{ConsumerID: d.ConsumerID, Close: true})
-		c.send(&wire.MessageDispatch{ConsumerID: d.ConsumerID, Destination: d.Destination}) // an open transaction postpones the close
+		c.askToClose(d.ConsumerID, d.Destination)
 	}
+}
+
+// askToClose asks the Java client to close a consumer, and ends a receive that waits.
+func (c *connection) askToClose(id *wire.ConsumerID, from *wire.Destination) {
+	c.send(&wire.ConsumerControl{ConsumerID: id, Close: true})
+	c.send(&wire.MessageDispatch{ConsumerID: id, Destination: from}) // an open transaction postpones the close
 }
 
 // end closes a subscription and discards its queued deliveries. The application may have seen the

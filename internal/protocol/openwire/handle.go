@@ -52,6 +52,7 @@ func allowedBeforeLogin(d wire.Data) bool {
 func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	switch d := d.(type) {
 	case *wire.Message:
+		c.noteLocalSend(d)
 		c.publish(l, r, d)
 	case *wire.MessageAck:
 		if c.confirmsOutsideBranch(d) || c.consumesOutsideBranch(d) {

@@ -84,6 +84,7 @@ func (c *connection) resetLogin() bool {
 	c.queues.init()
 	c.xaReplay.reset()
 	c.leaks = leaks{}
+	c.abandoned.reset()
 	c.newest.Store(0)
 	clear(c.mu.producers)
 	clear(c.mu.emptyTxs)

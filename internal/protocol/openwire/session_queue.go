@@ -19,9 +19,8 @@ type sessionQueue struct {
 	number int64      // of the session
 	txs    map[wire.LocalTransactionID]broker.Tx
 
-	dropped map[wire.XATransactionID]bool        // see dropWork; true if the work includes a new acknowledgement
-	unacked atomic.Pointer[wire.XATransactionID] // see noteAck; atomic because of mayOvertake
-	acked   atomic.Pointer[ackedBranch]          // see ackedIn
+	dropped map[wire.XATransactionID]bool // see dropWork; true if the work includes a new acknowledgement
+	acked   atomic.Pointer[ackedBranch]   // see ackedIn
 
 	lostSend atomic.Bool // a planned disconnect has ignored a send that no failover transport repeats
 }
@@ -217,6 +216,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 	if !c.mayBeReplayedAck(d) { // further replayed transactions may follow it
 		c.xaReplay.note(d)
 	}
+	c.watchBranches(d)
 	if c.Turns.Busy(&l.Line) && !c.mayOvertake(l, d) && c.enqueue(l, d) {
 		return l, false
 	}

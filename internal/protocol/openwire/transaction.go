@@ -37,8 +37,10 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		c.answer(r, invalid("TransactionInfo of type %d is valid only for an XA transaction", info.Step))
 		return
 	}
-	lostAcks := c.mayHaveLostAcks(l, id)
-	if !c.takeEmpty(id) && l.txs[*id] == nil && info.Step == wire.CommitOnePhase { // no rollback error, because it may have committed
+	replayed := c.xaReplay.hasLocal(id)
+	lostAcks, interrupted := c.mayHaveLostAcks(l, id), c.takeInterrupted(id)
+	worked := l.txs[*id] != nil
+	if !c.takeEmpty(id) && !worked && info.Step == wire.CommitOnePhase { // no rollback error, because it may have committed
 		c.answer(r, invalid("transaction %d has not been started on this connection, or has already ended", id.Value))
 		return
 	}
@@ -49,8 +51,15 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	}
 	delete(l.txs, *id)
 	if info.Step == wire.Rollback {
-		tx.Rollback(c.callback(r))
+		answered, answer := c.expectReports(l, id, worked, replayed), c.callback(r)
+		tx.Rollback(func(err error) {
+			answered()
+			answer(err)
+		})
 		return
+	}
+	if interrupted {
+		tx.Fail(invalid("another thread was rolling the session back when it sent a message, so the transaction lacks its acknowledgements"))
 	}
 	if lostAcks {
 		c.noteTransactions()

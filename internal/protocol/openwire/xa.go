@@ -212,26 +212,6 @@ func (l *sessionQueue) checkDropped(id *wire.XATransactionID, step wire.Transact
 	return nil
 }
 
-// noteAck records the branch in which the application has received messages, until another kind of acknowledgement follows.
-func (l *sessionQueue) noteAck(a *wire.MessageAck) {
-	if a.AckType != wire.AckDelivered {
-		l.unacked.Store(nil)
-	} else if x, ok := a.TransactionID.(*wire.XATransactionID); ok {
-		id := *x
-		l.unacked.Store(&id)
-	}
-}
-
-// checkAcknowledged warns at the End of a branch that lacks its acknowledgements. A Java consumer sends none from a
-// failed end until a rollback. It reports received messages only when they fill half its prefetch, so the warning can be late.
-func (c *connection) checkAcknowledged(l *sessionQueue, id *wire.XATransactionID) {
-	if x := l.unacked.Load(); x != nil && *x == *id {
-		c.warnedUnacked.Do(func() {
-			c.opt.Logger.Warn("An OpenWire client ended an XA branch without acknowledging its messages, so they will be delivered again: roll back after a failed end, or replace the session", "client", c.clientID, "remote", c.remote)
-		})
-	}
-}
-
 // transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	c.xaReplay.usesXA.Store(true)
@@ -257,7 +237,7 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 			c.answer(r, unlessIgnored(err))
 		}
 	case wire.End:
-		c.checkAcknowledged(l, id)
+		c.failIfMute(l, id)
 		err := l.conn.SyncBranches()
 		c.xaReplay.pace(func() { done(err) })
 	case wire.Prepare:

@@ -77,6 +77,8 @@ type replayedLocal struct {
 // A receiver identifies a consumer within its connection.
 type receiver struct{ session, number int64 }
 
+func receiverOf(id *wire.ConsumerID) receiver { return receiver{id.SessionID, id.Value} }
+
 type replayedBranch struct {
 	begins   int  // the Begin commands that are not handled yet
 	reported bool // the broker knows of the replay, or need not know
@@ -231,8 +233,28 @@ func (s *xaReplay) addReceiver(info *wire.ConsumerInfo) {
 		s.receivers = make(map[receiver]bool)
 	}
 	if len(s.receivers) < maxTracked {
-		s.receivers[receiver{id.SessionID, id.Value}] = true
+		s.receivers[receiverOf(id)] = true
 	}
+}
+
+// hasReceiver reports whether a consumer is restored.
+func (s *xaReplay) hasReceiver(id *wire.ConsumerID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.receivers[receiverOf(id)]
+}
+
+// sessionReceivers returns a new map whose keys are the restored consumers that belong to a session.
+func (s *xaReplay) sessionReceivers() map[receiver]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := make(map[receiver]bool)
+	for r := range s.receivers {
+		if r.session != pooledSession {
+			all[r] = false
+		}
+	}
+	return all
 }
 
 // lacksAck reports whether a restored consumer that may work in a transaction of the session is missing from acked.
@@ -391,7 +413,7 @@ func (s *xaReplay) noteLocalAck(id *wire.LocalTransactionID, by *wire.ConsumerID
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if acked := s.local[*id].acked; acked != nil {
-		acked[receiver{by.SessionID, by.Value}] = true
+		acked[receiverOf(by)] = true
 	}
 }
 

@@ -3,7 +3,6 @@ package openwire
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -399,36 +398,6 @@ func TestReuseSurvivesAFailover(t *testing.T) {
 			p.receive(want...)
 		})
 	}
-}
-
-func TestWarningForABranchWithoutItsAcknowledgements(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		var log strings.Builder
-		_, address := serve(t, master.Config{}, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		p := login(t, address, "c", failover(true))
-		p.send("in", "1", "2", "3", "4")
-		p.consume("in", 1, 10)
-		all := p.receive("1", "2", "3", "4")
-		for i, c := range []struct {
-			last     wire.AckType
-			warnings int
-		}{{wire.AckStandard, 0}, {wire.AckExpired, 0}, {wire.AckDelivered, 1}, {wire.AckDelivered, 1}} {
-			x := branchID(fmt.Sprint(i))
-			p.steps(x, wire.Begin, "done")
-			for _, kind := range []wire.AckType{wire.AckDelivered, c.last} {
-				a := ack(kind, all[i])
-				if kind != wire.AckExpired {
-					a.TransactionID = x
-				}
-				p.mustSucceed(a)
-			}
-			p.steps(x, wire.End, "done", wire.CommitOnePhase, "done")
-			synctest.Wait()
-			if got := strings.Count(log.String(), "without acknowledging"); got != c.warnings {
-				t.Errorf("%d warnings after branch %d, want %d", got, i, c.warnings)
-			}
-		}
-	})
 }
 
 // The .NET client replays its acknowledgements too. They neither reuse a prepared id nor end the replay.
