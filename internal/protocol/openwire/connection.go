@@ -85,6 +85,7 @@ type connection struct {
 		sync.Mutex
 		consumers bySession[*consumer]
 		producers bySession[producer]
+		rivals    map[selection]rivals
 		emptyTxs  map[int64]bool // the numbers of the local transactions that have a Begin and no work
 	}
 	out            writer
@@ -117,6 +118,7 @@ func newConnection(conn net.Conn, b broker.Broker, o Options) *connection {
 	c.queues.init()
 	c.mu.consumers = bySession[*consumer]{}
 	c.mu.producers = bySession[producer]{}
+	c.mu.rivals = map[selection]rivals{}
 	c.mu.emptyTxs = make(map[int64]bool)
 	return c
 }

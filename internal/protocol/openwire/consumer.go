@@ -36,7 +36,8 @@ type consumer struct {
 	batches  batchProbe
 	flush    flushState
 
-	leak leakState // only the reading goroutine uses it
+	leak  leakState // only the reading goroutine uses it
+	rival rivalState
 
 	doubtsOldCopies atomic.Bool // a ConsumerControl may have provoked the acknowledgement of an earlier connection's messages
 }
@@ -96,6 +97,11 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 		k.doubtsOldCopies.Store(mayBeRestored && k.prefetch.active)
 		k.announcePrefetch()
 	}
+	if ownPrefetch := spec.Prefetch > 0 && !k.prefetch.active; ownPrefetch && mayBeRestored && k.mayLeak() {
+		if k.joinRivals(); k.rival.withheld {
+			spec.Prefetch = 0
+		}
+	}
 	spec.Pull = spec.Prefetch == 0 && !spec.Browser
 	c.blocking(l, func() { k.sub, err = l.conn.Subscribe(spec) })
 	if err != nil {
@@ -120,6 +126,7 @@ func (c *connection) addConsumer(k *consumer) bool {
 }
 
 func (c *connection) removeConsumer(k *consumer) {
+	k.leaveRivals()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.consumers.remove(k.id)
@@ -144,6 +151,7 @@ func (c *connection) Deliver(d *broker.Delivery) {
 	} else {
 		k.acks.delivered(d.Message.Priority)
 		k.continueProbe(d.Message)
+		k.noteTried()
 	}
 	c.Push(item{delivery: d, consumer: k})
 }
@@ -171,6 +179,10 @@ func (c *connection) control(d *wire.ConsumerControl) error {
 			k.sub.SetPrefetch(k.choosePrefetch(&spec, int(max(d.Prefetch, 0))))
 			if k.pull != nil && k.prefetch.active && k.sub.Outstanding() == 0 {
 				return k.pull() // the client has resent a pull after a failover
+			}
+			if k.pull != nil && k.pullsOnlyIfAsked() { // an empty dispatch would end a later receive
+				k.pull = nil
+				return k.sub.Flow(0, -1, func() {})
 			}
 		}
 	}
@@ -207,6 +219,10 @@ func (c *connection) pull(d *wire.MessagePull) error {
 		if k.browseDone.Load() && d.Timeout != 0 {
 			c.send(none)
 		}
+		return nil
+	}
+	if k.pullsOnlyIfAsked() {
+		k.notePoll(wait)
 		return nil
 	}
 	k.pull = func() error {

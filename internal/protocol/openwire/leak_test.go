@@ -2,7 +2,9 @@ package openwire
 
 import (
 	"cmp"
+	"maps"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/master"
@@ -97,5 +99,102 @@ func TestPausedClientKeepsItsConsumer(t *testing.T) {
 		if s.closedWithin(1, 50*time.Second) || s.closedWithin(10, time.Second) {
 			t.Error("the consumer was closed")
 		}
+	})
+}
+
+// restoreRivals restores two consumers of an empty queue in different sessions. The second one is asked to pull.
+func restoreRivals(t *testing.T) (p *peer, first, second *wire.ConsumerID) {
+	_, address := serve(t, master.Config{}, Options{})
+	p = login(t, address, "c", failover(true))
+	first, second = p.consume("q", 1, 1000), &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}
+	if got := p.requestControl(&wire.ConsumerInfo{ConsumerID: second, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 1000}); got != 0 {
+		t.Fatalf("the client was sent prefetch %d, want 0", got)
+	}
+	return p, first, second
+}
+
+// expectPrefetches reads one ConsumerControl for each consumer.
+func (p *peer) expectPrefetches(want map[wire.ConsumerID]int32) {
+	p.t.Helper()
+	got := map[wire.ConsumerID]int32{}
+	for range want {
+		control := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl)
+		got[*control.ConsumerID] = control.Prefetch
+	}
+	if !maps.Equal(got, want) {
+		p.t.Fatalf("the client was sent the prefetches %v, want %v", got, want)
+	}
+	synctest.Wait()
+}
+
+// recipients sends four messages, and returns the number of consumers that receive them.
+func (p *peer) recipients() int {
+	p.t.Helper()
+	all := map[wire.ConsumerID]bool{}
+	for range 4 {
+		p.send("q", "m")
+		all[*p.receive("m")[0].ConsumerID] = true
+	}
+	return len(all)
+}
+
+func TestConsumerThatDoesNotPollGetsNoMessage(t *testing.T) {
+	for name, resume := range map[string]func(p *peer, first, second *wire.ConsumerID){
+		"it polls later": func(p *peer, first, _ *wire.ConsumerID) {
+			p.write(&wire.MessagePull{ConsumerID: first, Timeout: 1000})
+		},
+		"its rival closes": func(p *peer, _, second *wire.ConsumerID) { p.write(&wire.RemoveInfo{ObjectID: second}) },
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			p, first, second := restoreRivals(t)
+			p.write(&wire.MessagePull{ConsumerID: second, Timeout: 1000})
+			p.expectPrefetches(map[wire.ConsumerID]int32{*first: 0, *second: 1000})
+			time.Sleep(10 * time.Second)
+			for range 2 {
+				p.send("q", "m")
+				d := p.receive("m")[0]
+				if p.mustSucceed(ack(wire.AckStandard, d)); *d.ConsumerID != *second {
+					t.Fatal("the consumer that does not poll has received a message")
+				}
+			}
+			resume(p, first, second)
+			p.expectPrefetches(map[wire.ConsumerID]int32{*first: 1000})
+			p.send("q", "m", "m")
+			if all := p.receive("m", "m"); *all[0].ConsumerID != *first && *all[1].ConsumerID != *first {
+				t.Error("the first consumer has received no message")
+			}
+		})
+	}
+}
+
+func TestRestoredListenersShareTheirQueue(t *testing.T) {
+	for name, pulls := range map[string]bool{"listeners": false, "threads that block in receive": true} {
+		solo.Run(t, name, func(t *testing.T) {
+			p, _, second := restoreRivals(t)
+			if pulls {
+				p.write(&wire.MessagePull{ConsumerID: second})
+			}
+			p.expectPrefetches(map[wire.ConsumerID]int32{*second: 1000})
+			time.Sleep(pullWait)
+			synctest.Wait()
+			if got := p.recipients(); got != 2 {
+				t.Errorf("%d consumers have received messages, want 2", got)
+			}
+		})
+	}
+}
+
+// A consumer that was asked to pull repeats that pull after a reconnect. An empty dispatch would end its next receive.
+func TestRepeatedPullIsNotAnswered(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, master.Config{}, Options{})
+		p := login(t, address, "c", failover(true))
+		early, late := p.consume("q", 1, 1000), p.consume("q", 2, 0)
+		p.mustSucceed(&wire.MessagePull{ConsumerID: early, Timeout: 1000})
+		p.mustSucceed(&wire.MessagePull{ConsumerID: late, Timeout: 1000})
+		p.mustSucceed(&wire.ConsumerControl{ConsumerID: late, Prefetch: 1000})
+		time.Sleep(2 * time.Second)
+		p.send("q", "m")
+		p.receive("m")
 	})
 }
