@@ -9,6 +9,7 @@ type Advisory struct {
 	Consumer    *Spec            // nil unless the event concerns a consumer
 	Message     *message.Message // nil unless the event concerns a message
 	IsMessage   bool             // the advisory is a copy of Message, so Message takes no further memory
+	ForBridges  bool             // only bridges receive the advisory
 }
 
 // Size returns the bytes that a adds to its advisory. The two share a body.

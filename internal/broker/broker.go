@@ -52,7 +52,7 @@ type ConnInfo struct {
 	StopsAtLimit bool
 
 	// Resumes means that the client reconnects with the same ID, and then creates its temporary
-	// destinations and subscriptions again with the same names and Spec.ID. See Conn.PrepareDisconnect.
+	// destinations and subscriptions again with the same names and Spec.ID. See Conn.Close.
 	Resumes bool
 
 	// MaxConsumers and MaxProducers limit the connection's concurrent consumers and producers; 0 is

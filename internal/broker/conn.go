@@ -58,7 +58,7 @@ type Conn interface {
 	After(done func(error))
 
 	// SignOff records that the client has announced its disconnect, so the end of the connection is no
-	// failure of a message. It is unnecessary if the protocol closes the subscriptions first.
+	// failure of a message, and the broker keeps nothing for the client's return.
 	SignOff()
 
 	// Leave reports that the client has disconnected while the protocol is still processing its last
@@ -67,10 +67,8 @@ type Conn interface {
 	Leave()
 
 	// PrepareDisconnect announces that the connection is about to be closed for a planned reason. Close
-	// then does not count the unacknowledged deliveries as failed. If the client can resume them (see
-	// ConnInfo.Resumes), its temporary destinations and non-durable topic subscriptions keep receiving
-	// messages for Limits.Reconnect. A connection with the same ID and user takes them over with
-	// ConnTemp.TempDestination, and with Subscribe for the same Spec.ID.
+	// then does not count the unacknowledged deliveries as failed. Flow control protects the backlog that the
+	// broker keeps for the client's return, and a transfer passes all of it on.
 	//
 	// On an edge, PrepareDisconnect also stops the deliveries that the client can receive on its next
 	// connection, and waits until the client has acknowledged the earlier ones. The wait ends early if the
@@ -82,6 +80,10 @@ type Conn interface {
 	// unacknowledged messages to their queues, and deletes temporary destinations. Unless SignOff was
 	// called or the broker has ended the connection, it counts as lost: the message that the client was
 	// processing has one more failed delivery. Close also publishes the connection's Will, or starts its delay.
+	//
+	// If a bridge or a client with ConnInfo.Resumes has not signed off, its temporary destinations and non-durable topic
+	// subscriptions keep receiving messages for Limits.Reconnect. A connection with the same ID and user takes them over
+	// with ConnTemp.TempDestination, and with Subscribe for the same Spec.ID. A bridge needs only the same client id and user.
 	//
 	// Close does not wait for the log and may be called more than once. Requests in flight still
 	// complete.

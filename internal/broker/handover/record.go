@@ -26,7 +26,7 @@ import (
 //	will         = clientID userRecord delay due graceEnd header body
 //
 // A temporary queue that has lost messages is followed by a second entry with the same name and no
-// messages.
+// messages. Likewise, a lost client is followed by a second entry with the same id and no objects.
 type Record struct {
 	TermIndex uint64 // log index of the term record of the master that wrote the record
 	Queues    []*Queue
@@ -50,6 +50,7 @@ type Client struct {
 	ID, User, UserRecord string
 	Temps                []*Temp
 	Subs                 []*Subscription
+	Lost                 bool // the connection had ended before the transfer, so its client may have crashed
 }
 
 // A Temp is a temporary destination.
@@ -148,6 +149,24 @@ func (w *recordWriter) temps(all []*Temp) {
 	}
 }
 
+func (w *recordWriter) clients(all []*Client) {
+	var entries []*Client
+	for _, c := range all {
+		if entries = append(entries, c); c.Lost {
+			entries = append(entries, &Client{ID: c.ID, User: c.User, UserRecord: c.UserRecord})
+		}
+	}
+	w.length(len(entries))
+	for _, c := range entries {
+		w.strings(c.ID, c.User, c.UserRecord)
+		w.temps(c.Temps)
+		w.length(len(c.Subs))
+		for _, s := range c.Subs {
+			w.subscription(s)
+		}
+	}
+}
+
 func (w *recordWriter) subscription(s *Subscription) {
 	w.strings(s.Spec.ID)
 	w.destination(s.Spec.Destination)
@@ -175,15 +194,7 @@ func (h *Record) Encode(size int) []byte {
 		w.numbers(q.ID)
 		w.backlog(&q.Backlog)
 	}
-	w.length(len(h.Clients))
-	for _, c := range h.Clients {
-		w.strings(c.ID, c.User, c.UserRecord)
-		w.temps(c.Temps)
-		w.length(len(c.Subs))
-		for _, s := range c.Subs {
-			w.subscription(s)
-		}
-	}
+	w.clients(h.Clients)
 	w.length(len(h.Wills))
 	for _, c := range h.Wills {
 		w.will(c)
@@ -245,6 +256,18 @@ func (r *recordReader) client() *Client {
 	return c
 }
 
+func (r *recordReader) clients() (all []*Client) {
+	for _, c := range readList(r, 5, r.client) {
+		repeats := len(all) > 0 && all[len(all)-1].ID == c.ID
+		if repeats && len(c.Temps)+len(c.Subs) == 0 {
+			all[len(all)-1].Lost = true
+		} else {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
 func (r *recordReader) will() *Will {
 	c := &Will{Client: r.string(), UserRecord: r.string(), Delay: time.Duration(r.Uvarint()), Due: int64(r.Uvarint()), GraceEnd: int64(r.Uvarint())}
 	m, err := message.DecodeHeader(append([]byte(nil), r.Bytes()...)) // copies, so that a will does not keep the whole record in memory
@@ -266,7 +289,7 @@ func Decode(b []byte) (*Record, error) {
 	h.Queues = readList(r, 2, func() *Queue {
 		return &Queue{r.Uvarint(), Backlog{Messages: r.messages()}}
 	})
-	h.Clients = readList(r, 5, r.client)
+	h.Clients = r.clients()
 	h.Wills = readList(r, 7, r.will)
 	if r.Bad || len(r.B) > 0 {
 		return nil, errMalformed

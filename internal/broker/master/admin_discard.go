@@ -139,8 +139,9 @@ func (c *localConn) deleteQueue(op string, box *mailbox) error {
 func (reg *registry) checkNoSubscribers(op string, d message.Destination) error {
 	reg.mu.RLock()
 	t := reg.topics[d.Name]
+	subscribed := t.hasSubscribersLocked()
 	reg.mu.RUnlock()
-	if t != nil && t.subscribers.Load() != nil {
+	if subscribed {
 		return hasConsumersError(d)
 	}
 	if len(reg.durablesOf(d.Name)) > 0 {

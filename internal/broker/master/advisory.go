@@ -72,7 +72,7 @@ func (a *advisor) message(e *Event, to message.Destination) *message.Message {
 	a.sequence++
 	kept := broker.Advisory{Destination: e.Destination, Message: e.Message, IsMessage: e.Kind == NoConsumers}
 	if e.Consumer != nil {
-		kept.Consumer = &e.Consumer.spec
+		kept.Consumer, kept.ForBridges = &e.Consumer.spec, e.ofStandIn()
 	}
 	m := &message.Message{
 		ID: a.id + strconv.FormatUint(a.sequence, 10), Destination: to, Type: advisoryType,
@@ -169,7 +169,7 @@ func (p *properties) addIdentifiers(e *Event) {
 // consumer adds the consumer's id, its prefetch, and its options that differ from the defaults.
 func (p *properties) consumer(s *subscription) {
 	spec := &s.spec
-	p.text("consumerId", s.ID())
+	p.text("consumerId", s.advertisedID())
 	p.text("queueFilter", s.queueFilter(s.conn.Principal.Load()))
 	p.text("selector", broker.PortableSelector(spec.Selector))
 	p.text("subscriptionName", spec.DurableName)
@@ -266,6 +266,9 @@ type Event struct {
 	dispatched chan struct{}    // not nil in a barrier, which publishes nothing; see advisor.awaitDispatch
 }
 
+// ofStandIn reports whether the event concerns a detached subscription; see adviseBridges.
+func (e *Event) ofStandIn() bool { return e.Consumer != nil && e.Consumer.conn.standsIn() }
+
 // observe passes an event to Config.Observe and to the advisor.
 func (ms *master) observe(e Event) {
 	ms.cfg.Observe(e)
@@ -304,7 +307,7 @@ func (t *topic) advise(m *message.Message, from *localConn) {
 func (t *topic) hasReceiver(m *message.Message, from *localConn) bool {
 	if set := t.recipients(); set != nil {
 		for l := range set.members() {
-			if l.accepts(m, from) {
+			if !l.sub.conn.standsIn() && l.accepts(m, from) {
 				return true
 			}
 		}
@@ -364,7 +367,7 @@ func forwardedSubjects(v *policy.Virtual) (of subjects) {
 // reports whether the topic's own subscribers receive it too.
 func (a *advisor) forward(e *Event, topic message.Destination) (kept bool) {
 	rules := a.master.rules()
-	if rules.forwarded == 0 || !rules.isComposite(topic) {
+	if rules.forwarded == 0 || !rules.isComposite(topic) || e.ofStandIn() {
 		return true
 	}
 	if e.Message != nil && a.master.cfg.Access != nil { // the readers of the targets are unknown

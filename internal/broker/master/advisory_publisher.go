@@ -344,6 +344,11 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	if !of.has("Connection") && !of.has("Consumer") && !of.has("Producer") {
 		return
 	}
+	if of.has("Consumer") {
+		for _, s := range a.master.detached.standIns() {
+			emit(s.standInEvent(ConsumerAdded))
+		}
+	}
 	for _, c := range a.master.conns.list() {
 		if of.has("Connection") {
 			emit(Event{Kind: ConnectionStarted, Conn: c})

@@ -43,7 +43,9 @@ type connection struct {
 	main       *localConn // the first request queue
 	id         uint64
 	since      time.Time
+	standsFor  *detachedClient   // nil unless the connection holds detached objects
 	expected   atomic.Bool       // expectReconnect was called
+	aborted    atomic.Bool       // abort was called
 	left       atomic.Bool       // Leave was called
 	departing  atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
 	discarded  atomic.Int64      // see countDiscarded
@@ -119,6 +121,9 @@ func (c *localConn) Close() {
 	}
 	c.endSubscriptions()
 	c.master.trials.forget(c.connection)
+	if c.SignedOff.Load() && (c.Info().Resumes || c.Info().Via != "") {
+		c.master.detached.signOff(c)
+	}
 	for d := range temps {
 		c.endTempWithConn(d)
 	}
@@ -128,6 +133,12 @@ func (c *localConn) Close() {
 	if c.master.conns.disconnect(c.main); c.master.ctx.Err() == nil {
 		c.master.observe(Event{Kind: ConnectionStopped, Conn: c.main})
 	}
+}
+
+// abort disconnects a slow client in order to free its backlog, so none of its objects is detached.
+func (c *localConn) abort(reason error) {
+	c.aborted.Store(true)
+	c.Fail(reason)
 }
 
 func (c *localConn) Leave() {

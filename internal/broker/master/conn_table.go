@@ -143,9 +143,7 @@ func (t *connTable) enter(c *localConn) error {
 			return broker.NotServing()
 		}
 		if rc, ok := old.Outlet.(*relayConn); ok { // a resume of old could undo the changes of c
-			if rc.logReplaced(); rc.rl.mayHaveGivenUp() && c.sameClient(old) {
-				old.expectReconnect()
-			}
+			rc.logReplaced()
 		}
 		old.Fail(broker.Errorf(broker.KindInvalidClientID, "connect", "the client has reconnected from %s", c.Info().Remote))
 		old.Close()

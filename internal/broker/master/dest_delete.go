@@ -129,7 +129,7 @@ func (b *mailbox) closeIntake(then func(store.Outcome, error)) func(store.Outcom
 
 // isSubscribed reports whether a subscription names the topic. The lock is held.
 func (reg *registry) isSubscribed(t *topic) bool {
-	return t.subscribers.Load() != nil || reg.namedByDurables[t.dest.Name] > 0
+	return t.hasSubscribersLocked() || reg.namedByDurables[t.dest.Name] > 0
 }
 
 // removeTopicLocked removes an unused topic from the registry. The lock is held.

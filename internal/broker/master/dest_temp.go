@@ -65,8 +65,8 @@ func (c *localConn) createTemp(want relaywire.TempRequest) (message.Destination,
 }
 
 const (
-	mirrorPause   = time.Second // lets the deletion of a mirror arrive, and slows the client's attempts
-	maxMirrorWait = time.Minute // outlasts the time for which a broker keeps the destination of an absent client
+	mirrorPause   = time.Second      // lets the deletion of a mirror arrive, and slows the client's attempts
+	maxMirrorWait = 90 * time.Second // outlasts the time for which a broker keeps the destination of an absent client
 )
 
 // awaitsMirror reports whether err refuses a failover client its temporary destination, because a bridge still mirrors
@@ -122,9 +122,12 @@ func (c *localConn) registerTemp(kind message.Kind, name string, origin tempOrig
 	reg := &c.master.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
+	c.displaceMirrorLocked(d)
 	if x := reg.temps[d]; x != nil {
-		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, origin, x) {
-			return d, broker.Errorf(broker.KindInUse, op, "%s belongs to another connection", d)
+		if !c.is(tempOwner(x)) {
+			if err := c.takeOverTempLocked(op, d, origin, x); err != nil {
+				return d, err
+			}
 		}
 		if old := ownershipOf(x).origin.Load(); old != nil && *old != origin { // the client of a mirror has moved to another broker
 			c.announceTempLocked(d, origin, x)
@@ -158,7 +161,7 @@ func (c *localConn) announceTempLocked(d message.Destination, origin tempOrigin,
 	c.master.observe(ownershipOf(temp).added(d))
 }
 
-// mayOwnTemp checks the permission to create a temporary destination. A client that has had it before a planned disconnect,
+// mayOwnTemp checks the permission to create a temporary destination. A client that has had it before a disconnect,
 // or at the previous master, keeps it while it may read it, as an open connection does.
 func (c *localConn) mayOwnTemp(d message.Destination, had bool) error {
 	err := c.auth().may(access.Create, d)
@@ -201,6 +204,14 @@ func ownershipOf(x any) *ownership {
 		return t.owner
 	}
 	return x.(*mailbox).owner
+}
+
+// chargeOf returns what a temporary destination counts toward the limits.
+func chargeOf(x any) *charge {
+	if t, ok := x.(*topic); ok {
+		return &t.charge
+	}
+	return &x.(*mailbox).charge
 }
 
 func tempOwner(x any) *localConn { return ownershipOf(x).conn.Load() }
@@ -337,17 +348,17 @@ func (o *ownership) is(c *localConn) bool { return c.is(o.conn.Load()) }
 
 // endTempWithConn deletes, detaches or parks a temporary destination whose connection is closing.
 func (c *localConn) endTempWithConn(d message.Destination) {
-	switch expected := c.expected.Load(); {
-	case expected && c.returns() && c.detachTemp(d):
+	switch {
+	case c.returns() && c.detachTemp(d):
 	case c.Info().Via != "" && c.parkMirror(d):
-	case expected && c.master.handover.begun.Load():
+	case c.endsForTransfer():
 		c.master.temps.deleteFor(d, ledger.NotHandedOver)
 	default:
 		c.master.temps.delete(d)
 	}
 }
 
-// parkMirror keeps the messages of a bridge's temporary queue for the next bridge of the same user, or for the requester
+// parkMirror keeps the messages of a temporary queue whose bridge has stopped. They are for the next bridge of the same user, or for the requester
 // if it fails over to this broker. The name also becomes free for the users that pass mayBridge. parkMirror reports whether it kept them.
 func (c *localConn) parkMirror(dest message.Destination) bool {
 	inGrace, reg := c.master.temps.inGrace(), &c.master.registry
@@ -357,16 +368,49 @@ func (c *localConn) parkMirror(dest message.Destination) bool {
 	if !ok {
 		return false
 	}
-	d := c.master.detached.successorLocked(c)
+	ds := &c.master.detached
+	d := ds.clientLocked(detachedKey{id: c.Info().ID}, c.Info(), c.Principal.Load())
 	if d == nil || d.parked[dest] != nil {
 		return false
 	}
-	c.master.detached.noteDeletedLocked(dest, inGrace)
-	delete(reg.temps, dest)
-	box.owner.conn.Store(d.conn)
-	d.parked[dest] = box
-	c.master.observe(Event{Kind: DestinationRemoved, Destination: dest})
+	ds.noteDeletedLocked(dest, inGrace)
+	ds.parkLocked(d, box)
 	return true
+}
+
+// parkLocked takes a temporary queue out of the registry, and announces its deletion.
+func (ds *detached) parkLocked(d *detachedClient, box *mailbox) {
+	delete(ds.master.registry.temps, box.dest)
+	delete(d.temps, box.dest)
+	if earlier := d.parked[box.dest]; earlier != nil {
+		ds.master.temps.endUnclaimed(earlier)
+	}
+	box.owner.conn.Store(d.conn)
+	d.parked[box.dest] = box
+	ds.master.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
+}
+
+// displaceMirrorLocked frees the name of a detached mirror for a user who passes mayBridge, but must not get its messages.
+func (c *localConn) displaceMirrorLocked(dest message.Destination) {
+	ms := c.master
+	temp := ms.registry.temps[dest]
+	if temp == nil {
+		return
+	}
+	d := tempOwner(temp).standsFor
+	if d == nil || d.conn.Info().Via == "" {
+		return
+	}
+	if c.auth().mayUnpark(ownershipOf(temp)) || c.auth().mayBridge() != nil {
+		return
+	}
+	if box, ok := temp.(*mailbox); ok {
+		ms.detached.parkLocked(d, box)
+		return
+	}
+	delete(ms.registry.temps, dest)
+	delete(d.temps, dest)
+	ms.temps.release(dest, temp, ledger.NotResumed)
 }
 
 // parkedLocked returns a parked queue of any bridge, or nil.
@@ -391,14 +435,31 @@ func (c *localConn) parkedByLocked(dest message.Destination) *detachedClient {
 
 // unparkLocked registers a parked queue again, with c as its owner.
 func (c *localConn) unparkLocked(op string, dest message.Destination, origin tempOrigin, from *detachedClient) error {
-	if !own(c, &c.mu.temps, dest) {
-		return broker.ClosedError(op)
-	}
 	box := from.parked[dest]
+	if err := c.acquireTempLocked(op, dest, box); err != nil {
+		return err
+	}
 	delete(from.parked, dest)
-	box.owner.conn.Store(c.main)
 	c.master.registry.temps[dest] = box
 	c.announceTempLocked(dest, origin, box)
+	return nil
+}
+
+// acquireTempLocked makes c the owner of a detached or parked destination. The limits apply again to that of a lost client.
+func (c *localConn) acquireTempLocked(op string, dest message.Destination, temp any) (err error) {
+	reg, held := &c.master.registry, chargeOf(temp)
+	var taken charge
+	if *held == (charge{}) {
+		if taken, err = reg.chargeDestination(op, dest, c.creator()); err != nil {
+			return err
+		}
+	}
+	if !own(c, &c.mu.temps, dest) {
+		reg.resources.release(&taken)
+		return broker.ClosedError(op)
+	}
+	*held = cmp.Or(*held, taken)
+	ownershipOf(temp).conn.Store(c.main)
 	return nil
 }
 
@@ -415,31 +476,37 @@ func (c *localConn) detachTemp(dest message.Destination) bool {
 	ownershipOf(temp).conn.Store(d.conn)
 	ownershipOf(temp).carriedOver.Store(true)
 	d.temps[dest] = struct{}{}
+	if box, ok := temp.(*mailbox); ok {
+		d.leftBytes += box.stats.volatileBytes.Load()
+	}
+	if d.lost {
+		reg.resources.release(chargeOf(temp))
+	}
 	return true
 }
 
-// takeOverTempLocked makes c the owner of an existing temporary destination, if the destination is
-// detached from an earlier connection of the same client, or is reserved. It reports whether it
-// did.
-func (c *localConn) takeOverTempLocked(dest message.Destination, origin tempOrigin, temp any) bool {
-	ds := &c.master.detached
-	d := ds.holder(tempOwner(temp))
-	if d == nil {
-		return false
+// takeOverTempLocked makes c the owner of an existing temporary destination. The destination must be reserved, detached
+// from an earlier connection of the same client, or a detached mirror that c may continue.
+func (c *localConn) takeOverTempLocked(op string, dest message.Destination, origin tempOrigin, temp any) error {
+	d := tempOwner(temp).standsFor
+	if d == nil || !c.mayTakeOverTemp(d, temp) || c.countTemps() >= maxTemps {
+		return broker.Errorf(broker.KindInUse, op, "%s belongs to another connection", dest)
 	}
-	reserved := d.conn.Info().ID == unknownOwner
-	if mayTake := reserved || d == ds.of(c); !mayTake || c.countTemps() >= maxTemps {
-		return false
-	}
-	if !own(c, &c.mu.temps, dest) {
-		return false
+	if err := c.acquireTempLocked(op, dest, temp); err != nil {
+		return err
 	}
 	delete(d.temps, dest)
-	ownershipOf(temp).conn.Store(c.main)
-	if reserved {
+	if d.conn.Info().ID == unknownOwner {
 		c.announceTempLocked(dest, origin, temp)
 	}
-	return true
+	return nil
+}
+
+func (c *localConn) mayTakeOverTemp(from *detachedClient, temp any) bool {
+	if from.conn.Info().Via != "" {
+		return c.auth().mayUnpark(ownershipOf(temp))
+	}
+	return from.conn.Info().ID == unknownOwner || from == c.master.detached.of(c)
 }
 
 // deleteDetachedTemp deletes a temporary destination if it is detached from an earlier connection of
@@ -473,7 +540,7 @@ func (ts *tempDestinations) reserve(dest message.Destination) {
 	if _, deleted := ms.detached.deleted[dest]; deleted || reg.temps[dest] != nil {
 		return
 	}
-	d := ms.detached.clientLocked(unknownOwner, "", nil)
+	d := ms.detached.clientLocked(detachedKey{id: unknownOwner}, &broker.ConnInfo{ID: unknownOwner}, nil)
 	d.until = ms.began.Add(ms.cfg.TempGrace)
 	if len(d.temps) >= maxTemps {
 		return

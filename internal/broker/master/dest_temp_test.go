@@ -148,7 +148,7 @@ func TestTransferWouldDiscardParkedReplies(t *testing.T) {
 	}
 }
 
-// The replies in the mirror of a disconnected bridge wait for a limited time. Their end does not affect a new owner of the name.
+// The replies in the mirror of a stopped bridge wait for a limited time. Their end does not affect a new owner of the name.
 func TestParkedMirrorExpires(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Limits.Reconnect = time.Hour })
 	to := message.Destination{Kind: message.TempQueue, Name: "ID:requester:1"}
@@ -161,6 +161,7 @@ func TestParkedMirrorExpires(t *testing.T) {
 	}
 	bridge, replier := create("[a]"), r.connect("")
 	replier.send(persistent(to, "parked"), nil)
+	bridge.c.SignOff()
 	bridge.c.Close()
 	wantKind(t, replier.trySend(persistent(to, "refused"), nil), broker.KindInvalidDestination)
 	requester := create("")

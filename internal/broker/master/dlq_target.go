@@ -225,7 +225,7 @@ func (b *dlqMove) hasSubscriber() bool {
 	}
 	listens := func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) }
 	hasListener := func(t *topic) bool {
-		return !slices.Contains(b.to.mirrorTopics, t) && slices.ContainsFunc(t.listeners(), listens)
+		return !slices.Contains(b.to.mirrorTopics, t) && slices.ContainsFunc(t.consumers(), listens)
 	}
 	return slices.ContainsFunc(b.to.recipients(), connected) || slices.ContainsFunc(b.to.topics(), hasListener)
 }

@@ -207,7 +207,8 @@ const maxNamedConsumers = 20
 // unacknowledged messages, if its client resumes. Such a client may reject them as duplicates.
 func (s *subscription) noteUnacknowledged() {
 	c, h, n := s.conn, &s.conn.master.handover, s.unsettled()
-	if n == 0 || !c.returns() || !s.spec.OutlivesDisconnect(s.conn.Info()) {
+	resumes := c.expected.Load() && c.Info().Resumes && c.Info().Via == ""
+	if n == 0 || !resumes || !s.spec.OutlivesDisconnect(s.conn.Info()) {
 		return
 	}
 	name := fmt.Sprintf("%s of client %s on %s (%d)", broker.Clip(s.ID()), broker.Clip(c.name()), broker.Clip(s.spec.Destination.String()), n)

@@ -6,7 +6,7 @@ import (
 )
 
 // VolatileMessages returns the number of messages that Stop would discard, because they are only in
-// memory or in the spill. It includes all confirmed messages. Advisory messages are not counted.
+// memory or in the spill. It includes all confirmed messages. Advisory messages and the backlogs of lost clients are not counted.
 func (b *Broker) VolatileMessages() int64 {
 	ms := b.current()
 	if ms == nil {
@@ -81,7 +81,35 @@ func (h *handoverProgress) volatileMailboxes() []*mailbox {
 			}
 		}
 	}
-	return slices.DeleteFunc(append(boxes, h.master.detached.mailboxes()...), func(box *mailbox) bool { return box.stats.volatile.Load() <= 0 })
+	return slices.DeleteFunc(append(boxes, h.master.detached.mailboxes()...), func(box *mailbox) bool {
+		return box.stats.volatile.Load() <= 0 || box.isExpendable()
+	})
+}
+
+// endsWith returns the connection whose end deletes or detaches a mailbox, or nil.
+func (b *mailbox) endsWith() *localConn {
+	switch sources := b.allSources(); {
+	case b.id != 0:
+		return nil
+	case !b.isTopicSubscriber():
+		return tempOwner(b)
+	case len(sources) > 0:
+		return sources[0].sub.conn
+	}
+	return nil
+}
+
+// isExpendable reports whether the mailbox waits for a client that may have crashed. A mirror does not, because its
+// requester is connected to another broker.
+func (b *mailbox) isExpendable() bool {
+	c := b.endsWith()
+	if c == nil || !c.standsIn() {
+		return false
+	}
+	c.master.registry.mu.RLock()
+	defer c.master.registry.mu.RUnlock()
+	isMirror := c.Info().Via != "" && !b.isTopicSubscriber()
+	return c.standsFor.lost && !isMirror
 }
 
 // losesBacklog reports whether a mailbox has undelivered messages, and a client that cannot resume it or that ends.
@@ -103,13 +131,10 @@ func (h *handoverProgress) losesBacklog(box *mailbox, ends func(*localConn) bool
 	} else if len(sources) > 0 {
 		owner = sources[0].sub.conn
 	}
-	h.master.registry.mu.RLock()
-	defer h.master.registry.mu.RUnlock()
 	if waiting <= 0 || owner == nil {
 		return false
 	}
-	d := h.master.detached.holder(owner)
-	return d == nil || d.parked[box.dest] == box
+	return !owner.standsIn() || owner.Info().Via != ""
 }
 
 // endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.

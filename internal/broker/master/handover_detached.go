@@ -1,13 +1,11 @@
 package master
 
 import (
-	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
-	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/handover"
 	"github.com/quorate/quorate/internal/broker/ledger"
@@ -16,79 +14,128 @@ import (
 	"github.com/quorate/quorate/internal/message/selector"
 )
 
-// detachedCheck is the time between two checks of the limits of the detached clients.
-const detachedCheck = 100 * time.Millisecond
-
-// detached holds the temporary destinations and the non-durable topic subscriptions of clients that
-// are expected to reconnect. These objects keep receiving messages. The registry's lock guards
+// detached holds the temporary destinations and the non-durable topic subscriptions of clients and
+// bridges that may reconnect. These objects keep receiving messages. The registry's lock guards
 // them.
 //
-// They come from a planned disconnect or from a handover. The client, or its edge, takes them over by creating them again.
+// They come from a connection that has ended without a sign-off, or from a handover. The client, or its edge, takes them
+// over by creating them again.
 type detached struct {
 	master  *master
-	clients map[string]*detachedClient       // by connection id; see also unknownOwner
+	clients map[detachedKey]*detachedClient
 	deleted map[message.Destination]struct{} // see noteDeletedLocked
 	added   chan struct{}                    // holds a token after a client was added
 }
 
+// A detachedKey is what the next connection of a client has in common with the closed one. That is the connection id,
+// except for a bridge, which has a new one each time.
+type detachedKey struct {
+	id     string // see also unknownOwner
+	bridge clientKey
+}
+
+func (c *localConn) detachedKey() detachedKey {
+	if c.Info().Via != "" && c.Info().ClientID != "" {
+		return detachedKey{bridge: c.clientKey()}
+	}
+	return detachedKey{id: c.Info().ID}
+}
+
+// detachedID is what a subscription has in common with the one that continues it. A bridge numbers its subscriptions
+// anew on each connection. id is the ID of the subscription.
+func (c *localConn) detachedID(id string, spec *broker.Spec) string {
+	if c.Info().Via != "" {
+		return spec.Destination.String() + "\x00" + spec.Selector + "\x00" + spec.Queues
+	}
+	return id
+}
+
 // A detachedClient owns the objects of one connection while its client is away.
 type detachedClient struct {
+	key   detachedKey
 	conn  *localConn // an internal connection with the id and the user of the closed connection
+	since time.Time  // when the client has left
 	until time.Time
 	temps map[message.Destination]struct{}
-	subs  map[string]*subscription // by Subscription.ID; they have no credit
+	subs  map[string]*subscription // the stand-ins, by detachedID; they have no credit
 
 	parked map[message.Destination]*mailbox // not in the registry; see parkMirror
+
+	// lost means that the client may have crashed, so nothing else may wait for its objects or be refused because of them.
+	// Only the broker's own, planned disconnect promises a client its backlog.
+	lost      bool
+	leftBytes int64 // size of the messages that the client has left behind
 }
 
 func (ds *detached) init(ms *master) {
-	ds.master, ds.clients, ds.added = ms, map[string]*detachedClient{}, make(chan struct{}, 1)
-}
-
-// holder returns the detached client for which the connection c stands, or nil.
-func (ds *detached) holder(c *localConn) *detachedClient {
-	if d := ds.clients[c.Info().ID]; d != nil && d.conn == c {
-		return d
-	}
-	return nil
+	ds.master, ds.clients, ds.added = ms, map[detachedKey]*detachedClient{}, make(chan struct{}, 1)
 }
 
 // of returns the detached client whose objects c may take over, or nil.
 func (ds *detached) of(c *localConn) *detachedClient {
-	if d := ds.clients[c.Info().ID]; d != nil && d.conn.Info().User == c.Info().User && c.auth().mayReplace(d.conn.auth()) {
+	if d := ds.clients[c.detachedKey()]; d != nil && d.belongsTo(c) {
 		return d
 	}
 	return nil
 }
 
-// clientLocked returns the detached client with a connection id, and restarts its grace
-// period. It returns nil if another user has that id.
-func (ds *detached) clientLocked(id, user string, p *broker.Principal) *detachedClient {
+func (d *detachedClient) belongsTo(c *localConn) bool {
+	return d.conn.Info().User == c.Info().User && c.auth().mayReplace(d.conn.auth())
+}
+
+// clientLocked returns the detached client with a key, and restarts its grace period. It returns nil if another user has
+// that key. Only the ID, the User and the Via of info count.
+func (ds *detached) clientLocked(key detachedKey, info *broker.ConnInfo, p *broker.Principal) *detachedClient {
 	c := ds.master.internalConn("")
-	c.Info().ID, c.Info().User = id, user
+	c.Info().ID, c.Info().User, c.Info().Via = info.ID, info.User, info.Via
 	c.Principal.Store(p)
-	d := ds.of(c)
-	switch {
-	case d != nil || ds.clients[id] != nil:
-		c.Cancel()
-	default:
-		d = &detachedClient{conn: c, temps: map[message.Destination]struct{}{}, subs: map[string]*subscription{}, parked: map[message.Destination]*mailbox{}}
-		ds.clients[id] = d
+	d := ds.clients[key]
+	if d != nil {
+		if c.Cancel(); !d.belongsTo(c) {
+			return nil
+		}
+	} else {
+		d = &detachedClient{key: key, conn: c, temps: map[message.Destination]struct{}{}, subs: map[string]*subscription{}, parked: map[message.Destination]*mailbox{}}
+		c.standsFor, ds.clients[key] = d, d
 		select {
 		case ds.added <- struct{}{}:
 		default:
 		}
 	}
-	if d != nil {
-		d.until = time.Now().Add(ds.master.cfg.Limits.Reconnect)
+	d.since = time.Now()
+	d.until = d.since.Add(ds.master.cfg.Limits.Reconnect)
+	return d
+}
+
+// successorLocked is clientLocked for a connection that is closing. A bridge gets no promise, because no handover has its objects.
+func (ds *detached) successorLocked(c *localConn) *detachedClient {
+	d := ds.clientLocked(c.detachedKey(), c.Info(), c.Principal.Load())
+	switch {
+	case d == nil:
+	case c.expected.Load() && c.Info().Via == "":
+		d.lost = false
+	case d.isEmpty(): // otherwise an earlier promise stands
+		d.lost, d.leftBytes = true, 0
 	}
 	return d
 }
 
-// successorLocked is clientLocked for a connection that is closing.
-func (ds *detached) successorLocked(c *localConn) *detachedClient {
-	return ds.clientLocked(c.Info().ID, c.Info().User, c.Principal.Load())
+func (d *detachedClient) isEmpty() bool { return len(d.temps)+len(d.subs)+len(d.parked) == 0 }
+
+// signOff ends the grace period of the objects that a client has not taken over before its sign-off.
+func (ds *detached) signOff(c *localConn) {
+	ds.master.registry.mu.Lock()
+	defer ds.master.registry.mu.Unlock()
+	if d := ds.of(c); d != nil {
+		d.until = time.Time{}
+	}
 }
+
+// standsIn reports whether the connection holds the objects of a detached client.
+func (c *localConn) standsIn() bool { return c.standsFor != nil }
+
+// ofLostClientLocked reports whether the connection holds the objects of a client that may have crashed.
+func (c *localConn) ofLostClientLocked() bool { return c.standsIn() && c.standsFor.lost }
 
 // newSubscription returns a subscription for the client, which has no topics yet. complete means that none of the
 // messages that it continues was discarded.
@@ -101,8 +148,16 @@ func (c *localConn) expectReconnect() {
 	c.expected.Store(true)
 }
 
-// returns reports whether the client takes over its detached objects after its connection has closed.
-func (c *localConn) returns() bool { return c.Info().Resumes && c.resumable() }
+// returns reports whether the end of the connection detaches its objects, because its client or bridge may take them over.
+func (c *localConn) returns() bool {
+	switch {
+	case c.SignedOff.Load(), c.aborted.Load():
+		return false
+	case c.Info().Via != "":
+		return !c.master.handover.begun.Load()
+	}
+	return c.Info().Resumes
+}
 
 // resumable reports whether the objects of an open connection can be taken over at the next master,
 // by its client or by its edge.
@@ -122,8 +177,14 @@ func (s *subscription) resumable() bool {
 	return keepsID && s.conn.resumable()
 }
 
-// detaches reports whether a planned disconnect keeps a non-durable topic subscription for its client.
-func (s *subscription) detaches() bool { return s.conn.returns() && s.resumable() }
+// detaches reports whether the end of its connection keeps a non-durable topic subscription.
+func (s *subscription) detaches() bool {
+	if s.conn.Info().Via == "" {
+		return s.conn.returns() && s.resumable()
+	}
+	forwards := s.spec.Via != "" && !s.readsAdvisories() && !isPlaceholder(&s.spec)
+	return s.conn.returns() && forwards
+}
 
 func (s *subscription) readsAdvisories() bool { return broker.IsAdvisory(s.spec.Destination) }
 
@@ -142,16 +203,19 @@ func (s *subscription) topicMailbox() *mailbox {
 func (s *subscription) endWithConn() {
 	c := s.conn
 	defer s.end(queue.Seen)
-	if !c.expected.Load() {
+	s.noteUnacknowledged()
+	box := s.topicMailbox()
+	if box == nil || s.detach() {
 		return
 	}
-	s.noteUnacknowledged()
-	if box := s.topicMailbox(); box != nil {
-		detached := s.detach()
-		if !detached && c.master.handover.begun.Load() && !s.readsAdvisories() {
-			box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
-		}
+	if c.endsForTransfer() && !s.readsAdvisories() {
+		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
 	}
+}
+
+// endsForTransfer reports whether a handover is disconnecting the client.
+func (c *localConn) endsForTransfer() bool {
+	return c.expected.Load() && c.master.handover.begun.Load()
 }
 
 // detach moves the topics and the mailbox of a subscription to a detached subscription. It reports
@@ -163,19 +227,48 @@ func (s *subscription) detach() bool {
 	ms := s.conn.master
 	ms.registry.mu.Lock()
 	defer ms.registry.mu.Unlock()
-	d := ms.detached.successorLocked(s.conn)
-	if d == nil || d.subs[s.ID()] != nil {
+	if s.ofBridge() && slices.ContainsFunc(s.topics, func(t *topic) bool { return len(t.standby) > 0 }) {
+		return false // a second connection to the same broker continues to forward
+	}
+	d, id := ms.detached.successorLocked(s.conn), s.conn.detachedID(s.ID(), &s.spec)
+	if d == nil || d.subs[id] != nil {
 		return false
 	}
-	standIn := d.newSubscription(handover.CarriedSpec(s.ID(), &s.spec), s.selector, true)
+	spec := handover.CarriedSpec(s.ID(), &s.spec)
+	spec.Via, spec.Queues = s.spec.Via, s.spec.Queues
+	standIn := d.newSubscription(spec, s.selector, true)
 	if s.pool != nil {
 		standIn.pool = queue.NewPool(0, nil, creditGranted)
 	}
 	if !standIn.inheritLocked(s, true) {
 		return false
 	}
-	d.subs[s.ID()] = standIn
+	d.subs[id], d.leftBytes = standIn, d.leftBytes+standIn.box.stats.volatileBytes.Load()
+	standIn.adviseBridges(ConsumerAdded)
 	return true
+}
+
+// adviseBridges announces the start or the end of a stand-in to bridges, so that they keep forwarding its topics. For
+// applications, the consumer is gone. s may be nil.
+func (s *subscription) adviseBridges(kind EventKind) {
+	if s != nil {
+		s.conn.master.advisor.enqueue(s.standInEvent(kind))
+	}
+}
+
+func (s *subscription) standInEvent(kind EventKind) Event {
+	return Event{Kind: kind, Destination: s.spec.Destination, Conn: s.conn, Consumer: s}
+}
+
+// standInSession is the session in the advertised ID of a stand-in. No client uses it.
+const standInSession = ":-3:"
+
+// advertisedID returns the ID of the subscription in advisories. A stand-in overlaps with its client's consumers, so it has its own.
+func (s *subscription) advertisedID() string {
+	if s.conn.standsIn() {
+		return s.conn.ID() + standInSession + strconv.FormatUint(s.serial, 10)
+	}
+	return s.ID()
 }
 
 // takeOverDetached continues the detached subscription with the same id, if there is one with the
@@ -188,10 +281,11 @@ func (s *subscription) takeOverDetached() {
 	ms.registry.mu.Lock()
 	defer ms.registry.mu.Unlock()
 	old := c.detachedLocked(&s.spec)
-	if old == nil {
+	if old == nil || slices.ContainsFunc(old.topics, func(t *topic) bool { return t.alreadyForwarded(s) }) {
 		return
 	}
-	delete(ms.detached.of(c).subs, s.spec.ID)
+	delete(ms.detached.of(c).subs, c.detachedID(s.spec.ID, &s.spec))
+	s.replaces = old
 	s.inherited = s.inheritLocked(old, false)
 	s.carriedOver = s.inherited && old.carriedOver
 }
@@ -202,7 +296,7 @@ func (c *localConn) detachedLocked(spec *broker.Spec) *subscription {
 	if d == nil {
 		return nil
 	}
-	old := d.subs[spec.ID]
+	old := d.subs[c.detachedID(spec.ID, spec)]
 	if old == nil || !selectsAlike(&old.spec, spec) || !c.auth().mayReadTopicsOf(old) {
 		return nil
 	}
@@ -214,11 +308,13 @@ func selectsAlike(a, b *broker.Spec) bool {
 	return a.Destination == b.Destination && a.Selector == b.Selector && a.NoLocal == b.NoLocal
 }
 
-// continuesDetached reports whether a new consumer replaces a detached one. No limit refuses it, because its backlog would be lost.
+// continuesDetached reports whether a new consumer replaces one that a planned disconnect has detached. No limit refuses
+// it, because its backlog would be lost. A client cannot gain that exemption by dropping its connection.
 func (c *localConn) continuesDetached(spec *broker.Spec) bool {
 	c.master.registry.mu.RLock()
 	defer c.master.registry.mu.RUnlock()
-	return !spec.IsDurable() && !spec.Browser && c.detachedLocked(spec) != nil
+	old := c.detachedLocked(spec)
+	return old != nil && !old.conn.ofLostClientLocked() && !spec.IsDurable() && !spec.Browser
 }
 
 // inheritLocked moves the mailbox and the topics of a non-durable topic subscription to s. No
@@ -277,7 +373,18 @@ func (t *topic) replaceSubscriber(old, next *source) {
 			p.sources[at] = next
 		}
 	}
-	t.subscribers.Store(&changed)
+	t.standIns += next.standIn() - old.standIn()
+	t.setSubscribers(&changed)
+}
+
+// standIns returns the detached subscriptions.
+func (ds *detached) standIns() (all []*subscription) {
+	ds.master.registry.mu.RLock()
+	defer ds.master.registry.mu.RUnlock()
+	for _, d := range ds.clients {
+		all = slices.AppendSeq(all, maps.Values(d.subs))
+	}
+	return all
 }
 
 // mailboxes returns the mailboxes of the detached subscriptions, and the parked queues.
@@ -307,114 +414,4 @@ func (ds *detached) refresh() {
 	}
 	ds.master.registry.mu.Unlock()
 	ds.expire(time.Now())
-}
-
-// run deletes the detached objects that exceed their limits. It is idle while there are
-// none.
-func (ds *detached) run() {
-	for {
-		select {
-		case <-ds.added:
-		case <-ds.master.ctx.Done():
-			return
-		}
-		for ds.expire(time.Now()) {
-			if timing.Sleep(ds.master.ctx, detachedCheck) != nil {
-				return
-			}
-		}
-	}
-}
-
-// expire deletes the objects of the clients that endedLocked returns, and reports whether detached clients remain.
-func (ds *detached) expire(now time.Time) (more bool) {
-	reg, overrun := &ds.master.registry, ds.master.usage.spillOverrun() != nil
-	reg.mu.Lock()
-	ended := ds.endedLocked(now, overrun)
-	temps := map[message.Destination]any{}
-	for _, d := range ended {
-		delete(ds.clients, d.conn.Info().ID)
-		for dest := range d.temps {
-			if box, ok := reg.temps[dest].(*mailbox); ok && d.conn.Info().ID == unknownOwner { // it may have been a mirror
-				d.parked[dest] = box
-				ds.master.observe(Event{Kind: DestinationRemoved, Destination: dest})
-			} else {
-				temps[dest] = reg.temps[dest]
-			}
-			delete(reg.temps, dest)
-		}
-	}
-	more = len(ds.clients) > 0
-	reg.mu.Unlock()
-	for _, d := range ended {
-		for _, s := range d.subs {
-			s.box.shard.inbox.post(event{kind: evFunc, call: func() { s.box.shard.forget(s.box, ledger.NotResumed) }})
-			s.end(queue.Seen)
-		}
-		for _, box := range d.parked {
-			ds.master.temps.endUnclaimed(box)
-		}
-		d.conn.Cancel()
-	}
-	for dest, temp := range temps {
-		ds.master.temps.release(dest, temp, ledger.NotResumed)
-	}
-	return more
-}
-
-// endedLocked returns the clients whose grace period has ended, or that have no objects left. Until then, flow control
-// bounds their backlog. If the spill overruns nevertheless (see abortAtOverrun), the result also has the clients with the
-// largest backlogs, down to twice Limits.Handover, unless a handover has begun.
-func (ds *detached) endedLocked(now time.Time, overrun bool) (ended []*detachedClient) {
-	ms := ds.master
-	if ms.handover.sealed.Load() {
-		return nil // the objects are being exported
-	}
-	var total int64
-	sizes := map[*detachedClient]int64{}
-	for _, d := range ds.clients {
-		if d.inGrace(now) && len(d.temps)+len(d.subs)+len(d.parked) > 0 {
-			sizes[d] = d.bytesLocked()
-			total += sizes[d]
-		} else {
-			ended = append(ended, d)
-		}
-	}
-	if !overrun || ms.handover.begun.Load() {
-		return ended
-	}
-	limit := 2*max(ms.cfg.Limits.Handover, ms.share(limits.HandoverMemory)) + ms.handover.imported.Load()
-	for _, d := range slices.SortedFunc(maps.Keys(sizes), func(a, b *detachedClient) int { return cmp.Compare(sizes[b], sizes[a]) }) {
-		if total > limit {
-			ended, total = append(ended, d), total-sizes[d]
-		}
-	}
-	return ended
-}
-
-// inGrace reports whether the client may still return. The period does not begin before the gate has opened.
-func (d *detachedClient) inGrace(now time.Time) bool {
-	ms := d.conn.master
-	period := ms.cfg.Limits.Reconnect
-	if d.conn.Info().ID == unknownOwner {
-		period = ms.cfg.TempGrace
-	}
-	return now.Before(d.until) || !d.until.IsZero() && ms.edgeGate.openFor(now) < period
-}
-
-// bytesLocked returns the size of the client's pending messages, in memory and in the spill.
-func (d *detachedClient) bytesLocked() (n int64) {
-	add := func(box *mailbox) { n += box.stats.memory.Load() + box.stats.spilled.Load() }
-	for _, s := range d.subs {
-		add(s.box)
-	}
-	for _, box := range d.parked {
-		add(box)
-	}
-	for dest := range d.temps {
-		if box, ok := d.conn.master.registry.temps[dest].(*mailbox); ok {
-			add(box)
-		}
-	}
-	return n
 }

@@ -19,9 +19,13 @@ type export struct {
 	record  handover.Record
 	report  HandoverReport
 	limit   int64 // bytes of messages
+	spare   int64 // bytes that remain for the messages of lost clients
 	clients map[*connection]*handover.Client
 	targets map[*mailbox]*handover.Backlog // the place in the record for each mailbox that ends with a connection
 }
+
+// handoverSpare limits the messages of lost clients in a handover, in bytes, so that they do not delay it.
+const handoverSpare = 1 << 20
 
 // A boxSnapshot is the volatile part of a mailbox's window, with the keys of its spill lists.
 type boxSnapshot struct {
@@ -31,6 +35,7 @@ type boxSnapshot struct {
 	leaving          int64 // messages that a prepared XA branch consumes
 	purged           int64 // delivered messages that a purge has removed
 	bytes            int64 // in the window and in the spill
+	expendable       bool  // see mailbox.isExpendable
 }
 
 // export writes the volatile state to the log. It writes nothing if there is no such state.
@@ -46,7 +51,7 @@ func (h *handoverProgress) export(ctx context.Context, wills []*handover.Will) (
 			return HandoverReport{}, err
 		}
 	}
-	x := &export{master: ms, limit: max(h.limit(), h.growth.exportLimit.Load(), h.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
+	x := &export{master: ms, limit: max(h.limit(), h.growth.exportLimit.Load(), h.imported.Load()), spare: handoverSpare, targets: map[*mailbox]*handover.Backlog{}}
 	x.record.TermIndex, x.record.Wills = uint64(ms.cfg.Store.TermIndex()), wills
 	x.addClients()
 	boxes, err := x.snapshot(ctx)
@@ -54,9 +59,15 @@ func (h *handoverProgress) export(ctx context.Context, wills []*handover.Will) (
 		return HandoverReport{}, err
 	}
 	// The smallest backlogs come first, so that one large backlog does not displace all others.
-	slices.SortFunc(boxes, func(a, b boxSnapshot) int { return cmp.Compare(a.bytes, b.bytes) })
+	slices.SortFunc(boxes, func(a, b boxSnapshot) int {
+		return cmp.Or(compareBools(a.expendable, b.expendable), cmp.Compare(a.bytes, b.bytes))
+	})
 	for i := range boxes {
-		if err := x.addMessages(ctx, &boxes[i]); err != nil {
+		add := x.addMessages
+		if boxes[i].expendable {
+			add = x.addExpendable
+		}
+		if err := add(ctx, &boxes[i]); err != nil {
 			return HandoverReport{}, err
 		}
 	}
@@ -104,12 +115,14 @@ func (x *export) addClients() {
 	}
 	for _, d := range ms.detached.clients {
 		for _, s := range d.subs {
-			x.addSubscription(s, !s.carriedOver)
+			if !s.ofBridge() {
+				x.addSubscription(s, !s.carriedOver)
+			}
 		}
 	}
 	for dest, temp := range ms.registry.temps {
 		_, isConnected := connected[tempOwner(temp)]
-		if isDetached := ms.detached.holder(tempOwner(temp)) != nil; isConnected || isDetached {
+		if isDetached := tempOwner(temp).standsIn() && tempOwner(temp).Info().Via == ""; isConnected || isDetached {
 			x.addTemp(dest, temp, isDetached && !ownershipOf(temp).carriedOver.Load())
 		}
 	}
@@ -118,7 +131,7 @@ func (x *export) addClients() {
 // client returns the record of a connection, which it adds if necessary.
 func (x *export) client(c *connection) *handover.Client {
 	if x.clients[c] == nil {
-		put(&x.clients, c, &handover.Client{ID: c.ID(), User: c.Info().User, UserRecord: c.UserRecord()})
+		put(&x.clients, c, &handover.Client{ID: c.ID(), User: c.Info().User, UserRecord: c.UserRecord(), Lost: c.main.ofLostClientLocked()})
 		x.record.Clients = append(x.record.Clients, x.clients[c])
 	}
 	return x.clients[c]
@@ -164,6 +177,9 @@ func (x *export) snapshot(ctx context.Context) ([]boxSnapshot, error) {
 			return nil, err
 		}
 		all = append(all, some...)
+	}
+	for i := range all {
+		all[i].expendable = all[i].box.isExpendable()
 	}
 	return all, nil
 }
@@ -251,6 +267,25 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 			x.report.Excess += lost
 		}
 	}
+	return nil
+}
+
+// addExpendable is addMessages for the mailbox of a lost client. The messages that do not fit end as they would
+// without the transfer, so the report does not count them as discarded.
+func (x *export) addExpendable(ctx context.Context, snap *boxSnapshot) (err error) {
+	rest := snap.box.stats.volatile.Load()
+	if target := x.targets[snap.box]; target != nil {
+		if target.Messages, err = snap.read(ctx, min(x.spare, x.limit-x.report.Bytes)); err != nil {
+			return err
+		}
+		for _, m := range target.Messages {
+			x.spare, x.report.Bytes = x.spare-int64(m.Size), x.report.Bytes+int64(m.Size)
+		}
+		x.report.Messages += int64(len(target.Messages))
+		rest -= int64(len(target.Messages))
+		target.Partial = target.Partial || rest > 0
+	}
+	(&exit{box: snap.box, reason: ledger.NotResumed}).countVolatile(rest)
 	return nil
 }
 

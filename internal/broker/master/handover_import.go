@@ -92,6 +92,13 @@ func (im *importer) clients(all []*handover.Client) {
 			im.subscription(restored[i], c, s)
 		}
 	}
+	im.master.registry.mu.Lock()
+	defer im.master.registry.mu.Unlock()
+	for i, c := range all {
+		if d := restored[i]; d != nil && c.Lost {
+			d.loseLocked()
+		}
+	}
 }
 
 // client returns the detached client for a record. It returns nil if two users had the same connection id.
@@ -103,7 +110,7 @@ func (im *importer) client(c *handover.Client) *detachedClient {
 	}
 	ms.registry.mu.Lock()
 	defer ms.registry.mu.Unlock()
-	return ms.detached.clientLocked(c.ID, c.User, p)
+	return ms.detached.clientLocked(detachedKey{id: c.ID}, &broker.ConnInfo{ID: c.ID, User: c.User}, p)
 }
 
 // temp restores a temporary destination with its messages. d may be nil.
@@ -210,6 +217,7 @@ func (d *detachedClient) restoreSubscription(spec broker.Spec, complete bool) (*
 	box := s.box
 	box.shard.inbox.post(event{kind: evFunc, call: func() { box.open().Pause(true) }})
 	d.subs[spec.ID] = s
+	s.adviseBridges(ConsumerAdded)
 	return box, nil
 }
 

@@ -191,6 +191,7 @@ func TestHandoverOfTemporaryQueuesAndSubscriptions(t *testing.T) {
 	service.sendVolatile(topicNamed("w.newer"), "w3")
 	b.expect("w3")
 	b.nothing(r)
+	b.c.SignOff()
 	b.c.Close()
 	if r.b.current().detached.expire(time.Now()) || len(r.b.current().registry.allTemps()) > 0 {
 		t.Error("detached objects remain")

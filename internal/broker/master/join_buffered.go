@@ -65,7 +65,7 @@ func (s *subscription) recoverWildcards(t *topic) {
 	if t.owner != nil || broker.IsAdvisory(t.dest) { // no wildcard reaches these topics
 		return
 	}
-	if !s.mayJoin(t) || t.alreadyForwarded(s.live) {
+	if !s.mayJoin(t) || t.alreadyForwarded(s) {
 		return
 	}
 	reg := &t.master.registry

@@ -147,7 +147,7 @@ func (s *subscription) mayJoin(t *topic) bool { return !s.live.closed.Load() && 
 
 // join adds a non-durable subscription. The registry's lock is held.
 func (t *topic) join(l *source) {
-	if t.alreadyForwarded(l) {
+	if t.alreadyForwarded(l.sub) {
 		t.standby = append(t.standby, l)
 		return
 	}
@@ -161,8 +161,8 @@ func (t *topic) join(l *source) {
 		next = &subscriberSet{parts: slices.Clone(old.parts), n: old.n, closed: old.closed, unfiltered: old.unfiltered}
 	}
 	next.add(l)
-	t.subscribers.Store(next)
-	t.stats.consumers.Store(int64(next.n))
+	t.standIns += l.standIn()
+	t.setSubscribers(next)
 }
 
 // hasJoined reports whether the subscription receives from a topic. It searches the subscription's
@@ -180,7 +180,7 @@ func (s *subscription) hasJoined(t *topic) bool {
 
 // setTopics replaces the list of joined topics. The registry's lock is held.
 func (s *subscription) setTopics(topics []*topic) {
-	if s.pool != nil {
+	if s.pool != nil && !s.conn.standsIn() { // see overheadLocked
 		s.conn.master.registry.resources.matches.Add(int64(len(topics) - len(s.topics)))
 	}
 	s.topics = topics

@@ -26,7 +26,7 @@ type Limits struct {
 	InflatedSize int // bytes of a compressed body after inflation; default Budget.LargestMessage
 
 	Handover  int64         // bytes of messages that a planned transfer passes on; default 64 MiB; negative: none
-	Reconnect time.Duration // how long the detached objects of a client wait for it; default 30 s
+	Reconnect time.Duration // how long the detached objects of a client wait for it; default 60 s
 
 	Quotas *limits.Quotas // limits on the objects that clients create
 	Budget *budget.Budget // memory for large messages, which a master shares with the edge of its node
@@ -48,7 +48,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.Transaction, l.Budget.Of(limits.TransactionMemory))
 	def(&l.Handover, l.Budget.Of(limits.HandoverMemory))
 	if l.Reconnect <= 0 {
-		l.Reconnect = 30 * time.Second
+		l.Reconnect = time.Minute // after an outage of 30 s, the next attempt of a Java client can take another 30 s
 	}
 	if l.InflatedSize <= 0 {
 		l.InflatedSize = int(l.Budget.LargestMessage())

@@ -29,7 +29,6 @@ type relay struct {
 	cancel  context.CancelFunc
 	saved   []relaywire.SavedConn // the state that the edge resumes; nil once it is restored
 
-	resumed  atomic.Bool   // the edge has waited at the gate
 	frozen   atomic.Bool   // no further request is executed; see relays.freeze
 	silent   atomic.Bool   // the edge has not answered the freeze, so it may have failed
 	active   atomic.Int64  // requests that were started and are not yet answered
@@ -179,7 +178,6 @@ func (rl *relay) serve() (admitted bool, err error) {
 func (rl *relay) admit(resumes bool) (admitted bool, err error) {
 	ms := rl.master
 	if ms.edgeGate.join(rl) {
-		rl.resumed.Store(true)
 		alive := time.NewTicker(relaywire.AdmissionTimeout / 4) // the restore of many connections can take longer
 		defer alive.Stop()
 		for { // even if the stream ends, because the drop must follow the admission in the log
@@ -275,7 +273,6 @@ func (rl *relay) termEnds(err error) bool {
 // so that the edge cannot resume deliveries that other consumers have received in the meantime.
 func (rl *relay) release(cause error) {
 	conns := rl.connections()
-	gaveUp := rl.mayHaveGivenUp()
 	for _, rc := range conns {
 		rc.stop()
 	}
@@ -287,18 +284,9 @@ func (rl *relay) release(cause error) {
 	}
 	for _, rc := range conns {
 		if c := rc.conn.Load(); c != nil {
-			if gaveUp {
-				c.expectReconnect()
-			}
 			c.Close()
 		}
 	}
-}
-
-// mayHaveGivenUp reports whether the edge may have closed its clients while it waited at the gate. The master then keeps
-// their temporary destinations and non-durable subscriptions until they reconnect.
-func (rl *relay) mayHaveGivenUp() bool {
-	return rl.resumed.Load() && rl.master.edgeGate.openFor(time.Now()) < 2*relaywire.Silence
 }
 
 // relayed reports whether an edge holds the client's socket.

@@ -158,7 +158,9 @@ func (s *subscription) isApplication() bool { return !s.ofBridge() && !s.conn.is
 func (s *subscription) ofBridge() bool { return s.spec.Via != "" || s.conn.Info().Via != "" }
 
 // isTool reports whether the connection belongs to the broker itself, a migration or an import.
-func (c *localConn) isTool() bool { return c.Info().Protocol == internalProtocol || c.Migrates() }
+func (c *localConn) isTool() bool {
+	return c.Info().Protocol == internalProtocol && !c.standsIn() || c.Migrates()
+}
 
 // virtualTopics returns the virtual topics that decide which names are patterns for the connection's
 // consumers. A migration moves one queue at a time, so every name is that of a consumer queue.

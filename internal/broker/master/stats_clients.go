@@ -42,7 +42,7 @@ func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
 		return nil
 	}
 	q, t := ms.registry.find(d)
-	sources := t.listeners()
+	sources := t.consumers()
 	if q != nil {
 		sources = q.consumers()
 	}

@@ -38,6 +38,8 @@ type subscription struct {
 	pulling              atomic.Bool   // a Pull is pending
 	box                  *mailbox      // the pending messages of a non-durable topic subscription, or the queue of a browseQuery
 
+	replaces *subscription // the stand-in that it continues, until Subscribe returns
+
 	borrowed []*mailbox // see wildcardQueues; constant once the subscription has a source
 
 	// awaitsTopic means that the topic was removed while the client was away, and that the user may not create it. The
@@ -45,7 +47,7 @@ type subscription struct {
 	awaitsTopic bool
 
 	pinned      bool        // see pinNames
-	inherited   bool        // it continues a detached subscription; see expectReconnect
+	inherited   bool        // it continues a detached subscription; see takeOverDetached
 	carriedOver bool        // and that backlog is complete
 	deniedQueue atomic.Bool // createWildcardQueue has lacked a permission
 	replayed    atomic.Bool // a persistent message was replayed to it

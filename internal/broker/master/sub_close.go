@@ -107,8 +107,5 @@ func (s *subscription) leave() {
 	for _, t := range s.topics {
 		t.leave(s.live)
 	}
-	if s.pool != nil {
-		reg.resources.matches.Add(-int64(len(s.topics)))
-	}
-	s.topics = nil
+	s.setTopics(nil)
 }

@@ -46,6 +46,10 @@ func (c *localConn) subscribe(spec broker.Spec) (*subscription, error) {
 		c.master.registry.resources.release(&s.charge)
 		return c.subscribe(spec)
 	}
+	defer func() { // after the announcement of s, so that bridges see no gap
+		s.replaces.adviseBridges(ConsumerRemoved)
+		s.replaces = nil
+	}()
 	if err := s.start(r.names); err != nil {
 		s.end(queue.Seen)
 		return nil, err
@@ -186,7 +190,7 @@ func (s *subscription) register(authorized *broker.Principal, opened uint64) err
 		s.advised = s.matchingSubjects()
 	}
 	if !c.addSubscription(s) {
-		s.end(queue.Seen)
+		s.endWithConn() // it may have taken over a backlog
 		return broker.ClosedError("subscribe")
 	}
 	if c.left.Load() { // the request was queued behind a blocked send, and a later one may block too

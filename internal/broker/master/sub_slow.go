@@ -198,7 +198,7 @@ func (w *slowMonitor) abort(c *localConn, slow []slowConsumer, now time.Time) {
 	out, ok := c.Outlet.(broker.Aborter)
 	if !ok || slices.ContainsFunc(slow, func(l slowConsumer) bool { return l.policy.Slow.AbortConnection }) {
 		log.Info(fmt.Sprintf("aborting connection:%s with %d slow consumers", c.ID(), len(slow)), "client", c.Info().ClientID, "remote", c.Info().Remote)
-		c.Fail(slow[0].reason(now))
+		c.abort(slow[0].reason(now))
 		return
 	}
 	for _, l := range slow {
@@ -239,7 +239,7 @@ func (l *source) abortAtOverrun() {
 		l.aborted = true
 		c.master.cfg.Logger.Warn("Disconnecting a subscriber with a backlog: "+limit.String(), "client", broker.Clip(c.name()), "remote", c.Info().Remote, "destination", broker.Clip(l.sub.spec.Destination.String()))
 		c.master.wg.Go(func() {
-			c.Fail(broker.Errorf(broker.KindResourceLimit, "consume", "the consumer of %s is slow: %s", l.sub.spec.Destination, limit))
+			c.abort(broker.Errorf(broker.KindResourceLimit, "consume", "the consumer of %s is slow: %s", l.sub.spec.Destination, limit))
 		})
 	}
 }

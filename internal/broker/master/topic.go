@@ -34,6 +34,7 @@ type topic struct {
 	retroactive  atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
 	subscribers  atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
 	standby      []*source                         // see alreadyForwarded; guarded by the registry's lock
+	standIns     int                               // the subscribers whose clients are detached; guarded likewise
 }
 
 // A subscriberSet holds the non-durable subscriptions of a topic, grouped by shard. Publishing a
@@ -53,20 +54,20 @@ type shardSources struct {
 	sources []*source
 }
 
-// alreadyForwarded reports whether the remote broker of l already receives the topic's messages
+// alreadyForwarded reports whether the remote broker of s already receives the topic's messages
 // over another connection. That happens if each broker has a duplex connector to the other, and it
 // would duplicate the messages. As in ActiveMQ, the first subscription is used, and the others are
 // on standby. Any reader can claim to be a bridge, so the first must have the same user or one who may
 // remove the topic's messages. The registry's lock is held.
-func (t *topic) alreadyForwarded(l *source) bool {
-	to := adjacentBroker(&l.sub.spec)
-	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
+func (t *topic) alreadyForwarded(s *subscription) bool {
+	to := adjacentBroker(&s.spec)
+	return to != "" && slices.ContainsFunc(t.consumers(), func(o *source) bool {
 		first := o.sub
-		sameDemand := broker.MayBeSame(adjacentBroker(&first.spec), to) && first.spec.Selector == l.sub.spec.Selector
-		if !sameDemand || first.conn.is(l.sub.conn) || !wildcard.Permits(first.spec.Queues, t.dest.Name) {
+		sameDemand := broker.MayBeSame(adjacentBroker(&first.spec), to) && first.spec.Selector == s.spec.Selector
+		if !sameDemand || first.conn.is(s.conn) || !wildcard.Permits(first.spec.Queues, t.dest.Name) {
 			return false
 		}
-		return first.conn.Sender() == l.sub.conn.Sender() || first.conn.auth().mayAll(access.Delete, t.dest) == nil
+		return first.conn.Sender() == s.conn.Sender() || first.conn.auth().mayAll(access.Delete, t.dest) == nil
 	})
 }
 
@@ -94,7 +95,8 @@ func (l *source) unfiltered() int {
 
 // accepts reports whether a message passes the selector and the noLocal flag of a non-durable subscription.
 func (l *source) accepts(m *message.Message, from *localConn) bool {
-	if _, own := m.Attached.(*broker.Advisory); !own && l.sub.steersBridge() {
+	switch a, own := m.Attached.(*broker.Advisory); {
+	case !own && l.sub.steersBridge(), own && a.ForBridges && !l.sub.steersBridge():
 		return false
 	}
 	return (!l.sub.spec.NoLocal || !l.sub.conn.sameClient(from)) && selects(l.sub.selector, m)
@@ -239,6 +241,30 @@ func (t *topic) listeners() (all []*source) {
 		all = slices.Collect(a.members())
 	}
 	return all
+}
+
+// consumers returns the listeners whose clients are connected. t may be nil.
+func (t *topic) consumers() []*source {
+	return slices.DeleteFunc(t.listeners(), func(l *source) bool { return l.sub.conn.standsIn() })
+}
+
+// hasSubscribersLocked reports whether a non-durable subscription prevents the deletion of the topic.
+func (t *topic) hasSubscribersLocked() bool {
+	return slices.ContainsFunc(t.listeners(), func(l *source) bool { return !l.sub.conn.ofLostClientLocked() })
+}
+
+// standIn returns 1 if the subscription belongs to a detached client, otherwise 0.
+func (l *source) standIn() int {
+	if l.sub.conn.standsIn() {
+		return 1
+	}
+	return 0
+}
+
+// setSubscribers publishes a changed set, which may be nil. The registry's lock is held.
+func (t *topic) setSubscribers(next *subscriberSet) {
+	t.subscribers.Store(next)
+	t.stats.consumers.Store(int64(next.len() - t.standIns))
 }
 
 // topic returns a topic, and creates it on first use.
@@ -408,12 +434,12 @@ func (t *topic) drop(l *source) {
 		return
 	}
 	next := &subscriberSet{parts: old.parts, n: old.n - 1, closed: old.closed + 1, unfiltered: old.unfiltered - l.unfiltered()}
-	t.stats.consumers.Store(int64(next.n))
+	t.standIns -= l.standIn()
 	switch {
 	case next.n == 0:
 		next = nil
 	case next.closed > next.n:
 		next = next.compact()
 	}
-	t.subscribers.Store(next)
+	t.setSubscribers(next)
 }

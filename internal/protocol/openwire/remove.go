@@ -56,6 +56,7 @@ func (c *connection) consumersOf(id *wire.SessionID) []*consumer {
 func (c *connection) logout(r request, last int64) {
 	all := c.consumersOf(nil)
 	bc, loggedOut, settled := c.bc, c.loggedOut, make(chan struct{})
+	bc.SignOff()
 	var remaining atomic.Int64
 	remaining.Store(int64(len(all)) + 1)
 	done := func(err error) {
