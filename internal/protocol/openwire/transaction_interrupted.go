@@ -24,6 +24,8 @@ const rollbackGrace = time.Second
 //   - The consumer has acknowledged in the rolled-back transaction, and its client reports every rollback.
 //   - A restored consumer has acknowledged nothing yet, and may have received a message in that transaction. The client
 //     omits that acknowledgement, and may have nothing to report, so this case ends after rollbackGrace.
+//
+// The skipped close also leaks the consumer, so the broker closes it if it stays silent for muteWait after that transaction.
 type openRollbacks struct {
 	count atomic.Int32 // len(all)
 
@@ -36,6 +38,7 @@ type openRollback struct {
 	expires time.Time // zero while the broker expects the end without a limit
 	sent    bool      // the session has sent a message meanwhile
 	tx      int64     // the number of that message's transaction
+	answers int64     // ackState.answers at that send
 }
 
 // update calls change with mu held.
@@ -54,6 +57,7 @@ func (k *consumer) noteLocalAck(a *wire.MessageAck) {
 	if a.AckType == wire.AckDelivered || a.AckType == wire.AckExpired || rejectsDuplicate(a) {
 		return
 	}
+	k.acks.answers.Add(1)
 	id, local := a.TransactionID.(*wire.LocalTransactionID)
 	if local && a.AckType == wire.AckStandard {
 		k.acks.rangeIn.Store(id.Value)
@@ -119,7 +123,7 @@ func (c *connection) noteLocalSend(m *wire.Message) {
 			case expired || k.closed.Load():
 				delete(all, k)
 			case k.id.SessionID == m.ProducerID.SessionID:
-				r.sent, r.tx = true, id.Value
+				r.sent, r.tx, r.answers = true, id.Value, k.acks.answers.Load()
 			}
 		}
 	})
@@ -136,8 +140,21 @@ func (c *connection) takeInterrupted(id *wire.LocalTransactionID) (interrupted b
 			if sentHere || !r.sent && k.closed.Load() {
 				delete(all, k)
 			}
-			interrupted = interrupted || sentHere
+			if sentHere {
+				interrupted = true
+				time.AfterFunc(muteWait, func() { k.closeIfLeaked(r.answers) })
+			}
 		}
 	})
 	return interrupted
+}
+
+// closeIfLeaked asks the client to close a consumer that holds messages, and still has the given number of answers.
+func (k *consumer) closeIfLeaked(answers int64) {
+	gone := k.closed.Load() || k.c.Turns.Closed()
+	if !gone && k.acks.answers.Load() == answers && k.holdsDeliveries() {
+		k.c.opt.Logger.Warn("Closing a consumer whose rollback another thread has interrupted: a connection pool has probably leaked it",
+			"consumer", k.id.String(), "destination", k.from.String(), "remote", k.c.remote)
+		k.c.askToClose(&k.id, toDestination(k.from))
+	}
 }
