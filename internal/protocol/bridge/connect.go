@@ -122,8 +122,13 @@ func (b *Bridge) watch(ctx context.Context, flows []*flow) error {
 			}
 		}
 	}
+	stopped := ctx.Err() != nil && context.Cause(ctx) != errNotMaster
 	for _, f := range flows {
-		f.close()
+		if stopped {
+			f.close()
+		} else {
+			f.interrupt()
+		}
 	}
 	return err
 }
@@ -164,7 +169,7 @@ func (b *Bridge) connectTo(ctx context.Context, address string) ([]*flow, error)
 	}
 	in, err := b.openFlow(ctx, address, true)
 	if err != nil {
-		out.close()
+		out.interrupt()
 		return nil, err
 	}
 	if b.terms.Temporary && !out.passive() {
@@ -210,7 +215,7 @@ func (n *Near) brokerInfo() *wire.BrokerInfo {
 // login opens the two connections of a flow.
 func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	t, inward := f.terms, f.inward
-	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.brokerInfo(),
+	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.inactivity(), Broker: b.near.brokerInfo(),
 		Budget: b.near.Budget, Stage: budget.Fetch,
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
 	queues, here := t.queuesProperty(), b.near.neighbour()

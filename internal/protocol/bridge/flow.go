@@ -18,6 +18,7 @@ import (
 // demands are numbered from firstDemand.
 const (
 	producerNumber   = 1
+	unusedConsumer   = 0
 	advisoryConsumer = 1 // reads the advisories of a broker
 	firstDemand      = 2
 )
@@ -366,10 +367,38 @@ func (f *flow) drain(ctx context.Context) {
 	}
 }
 
-// close closes both connections. If the outcome of some messages is unknown, all unacknowledged
-// messages return to the source with the redelivered flag, but their redelivery count does not
-// increase.
-func (f *flow) close() {
+// close ends a flow that will not reconnect.
+func (f *flow) close() { f.end(f.from.CloseAfter) }
+
+// interrupt ends a flow that will reconnect. It does not log out at a Quorate source, which therefore keeps the flow's
+// non-durable topic subscriptions and mirrors for the next connection.
+func (f *flow) interrupt() {
+	if isQuorate(f.from) {
+		f.end(f.leaveSource)
+	} else {
+		f.close()
+	}
+}
+
+// leaveSource closes the subscriptions whose messages the source stores anyway, and then drops the connection.
+func (f *flow) leaveSource(last int64) {
+	f.mu.Lock()
+	for _, d := range f.mu.byNumber {
+		if d.durable() || !isTopic(*d.info.Destination) {
+			_ = f.from.Send(&wire.RemoveInfo{ObjectID: f.consumer(d), LastDeliveredSequenceID: last}, func(error) {}) // the end of the connection closes it too
+		}
+	}
+	f.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	_ = f.from.Ask(ctx, &wire.RemoveInfo{ObjectID: f.from.Consumer(unusedConsumer)}) // the response follows the last acknowledgements
+	f.from.Break(peer.ErrClosed)
+	f.from.Close() // waits for the handlers
+}
+
+// end closes both connections, that of the source with closeSource. If the outcome of some messages is unknown, all
+// unacknowledged messages return to the source with the redelivered flag, but their redelivery count does not increase.
+func (f *flow) end(closeSource func(last int64)) {
 	last := int64(wire.NothingDelivered)
 	f.mu.Lock()
 	inDoubt := f.mu.inFlight > 0
@@ -382,7 +411,7 @@ func (f *flow) close() {
 	}
 	f.mu.Unlock()
 	var closing sync.WaitGroup
-	closing.Go(func() { f.from.CloseAfter(last) })
+	closing.Go(func() { closeSource(last) })
 	closing.Go(f.to.Close)
 	closing.Wait()
 	f.unaudited.close()

@@ -1,0 +1,105 @@
+package bridge
+
+import (
+	"context"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/client/endpoint"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+)
+
+// A cable carries the connections of one bridge, and can be unplugged.
+type cable struct {
+	mu        sync.Mutex
+	unplugged bool
+	conns     []net.Conn
+}
+
+func (c *cable) dial(_ context.Context, address string) (net.Conn, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unplugged {
+		return nil, net.ErrClosed
+	}
+	conn, err := net.Dial("tcp", address)
+	if err == nil {
+		c.conns = append(c.conns, conn)
+	}
+	return conn, err
+}
+
+func (c *cable) setUnplugged(unplugged bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, conn := range c.conns {
+		conn.Close()
+	}
+	c.unplugged, c.conns = unplugged, nil
+}
+
+func TestInterruptedBridgeLosesNothing(t *testing.T) {
+	t.Parallel()
+	for _, route := range []string{"outward", "inward", "second hop"} {
+		t.Run(route, func(t *testing.T) {
+			source, target := start(t, "source"), start(t, "target")
+			owner, remote := source, target
+			switch route {
+			case "inward":
+				owner, remote = target, source
+			case "second hop":
+				owner = start(t, "hub")
+				source.connect(owner, duplex, twoHops)
+			}
+			var link cable
+			c := connector(remote, duplex, twoHops)
+			c.Brokers[0].dial = link.dial
+			owner.network.Connect(c.Terms, c.Brokers)
+
+			subscriber, sender := target.client(), source.client()
+			prices := target.consume(subscriber, client.Spec{Destination: "/topic/prices"})
+			replies := target.consume(subscriber, client.Spec{Destination: "/temp-queue/replies"})
+			var replyTo string
+			source.await("the mirror and the subscriptions", func() bool {
+				consumers := 0
+				for _, d := range source.Broker.Destinations() {
+					if d.Destination.Kind.IsTemp() {
+						replyTo = "/remote-temp-queue/" + d.Destination.Name
+					}
+					if d.Destination.Kind.IsTemp() || d.Destination.Name == "prices" {
+						consumers += d.Consumers
+					}
+				}
+				return consumers == 2
+			})
+			source.send(sender, "/topic/prices", "before")
+			target.receive(prices, "before")
+
+			link.setUnplugged(true)
+			owner.await("the outage", func() bool { return !owner.network.Bridges()[0].Connected })
+			source.send(sender, "/topic/prices", numbers(0, 16)...)
+			source.send(sender, replyTo, "reply")
+			link.setUnplugged(false)
+			target.receive(prices, numbers(0, 16)...)
+			target.receive(replies, "reply")
+		})
+	}
+}
+
+func TestBridgeHurriesOnlyToAnotherAddress(t *testing.T) {
+	for _, c := range []struct {
+		target endpoint.Target
+		want   time.Duration
+	}{
+		{endpoint.Target{Addresses: []string{"a"}}, wire.DefaultInactivity},
+		{endpoint.Target{Addresses: []string{"a"}, Inactivity: time.Second}, time.Second},
+		{endpoint.Target{Addresses: []string{"a", "b"}}, 0}, // the remote broker's offer applies
+	} {
+		if got := (&Far{Target: c.target}).inactivity(); got != c.want {
+			t.Errorf("%+v: got %v, want %v", c.target, got, c.want)
+		}
+	}
+}
