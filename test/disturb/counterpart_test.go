@@ -2,7 +2,6 @@ package disturb
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -22,100 +21,10 @@ type counterpart struct {
 	numbers atomic.Int64
 }
 
-// A connection opens itself again after an error. It is safe for concurrent use.
-type connection struct {
-	nodes   []string
-	headers []string
-
-	mu     sync.Mutex
-	client *wire.Client
-}
-
-// open returns a client that was alive a moment ago. It fails only if ctx ends.
-func (c *connection) open(ctx context.Context) (*wire.Client, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.client != nil && c.client.Err() == nil {
-		return c.client, nil
-	}
-	c.closeLocked()
-	headers := c.headers
-	if len(c.nodes) == 1 { // it is useless to leave a silent node
-		headers = append([]string{"heart-beat", wire.NoHeartBeats}, headers...)
-	}
-	for {
-		node := c.nodes[0]
-		c.nodes = append(c.nodes[1:len(c.nodes):len(c.nodes)], node)
-		if answers(node) {
-			if client, err := wire.DialClient(node, headers...); err == nil {
-				c.client = client
-				return client, nil
-			}
-		}
-		if err := timing.Sleep(ctx, 100*time.Millisecond); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// answers reports whether a node accepts a login quickly. A frozen node still accepts connections.
-func answers(node string) bool {
-	probe, err := wire.Dial(node, time.Second, "heart-beat", wire.NoHeartBeats)
-	return err == nil && probe.Close() == nil
-}
-
-func (c *connection) close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.closeLocked()
-}
-
-func (c *connection) closeLocked() {
-	if c.client != nil {
-		c.client.Close()
-		c.client = nil
-	}
-}
-
-// send sends a persistent text message once, and waits for the confirmation.
-func (c *connection) send(ctx context.Context, destination string, body []byte) error {
-	client, err := c.open(ctx)
-	if err != nil {
-		return err
-	}
-	return client.Do(ctx, "SEND", body, "destination", destination, "persistent", "true", "content-length", wire.NoLength)
-}
-
-// consume passes each message to handle, and then acknowledges it. It returns when the connection or ctx ends, or when no
-// message has arrived for the time idle.
-func (c *connection) consume(ctx context.Context, idle time.Duration, handle func(*wire.Frame), headers ...string) error {
-	client, err := c.open(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	err = client.Do(ctx, "SUBSCRIBE", nil, append([]string{"id", "1", "ack", "client-individual"}, headers...)...)
-	for err == nil {
-		next, cancel := context.WithTimeout(ctx, idle)
-		var message *wire.Frame
-		message, err = client.Next(next, "1")
-		cancel()
-		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			client.Leave(ctx)
-			return nil
-		}
-		if err == nil {
-			handle(message)
-			err = client.Post("ACK", nil, "id", message.Headers["ack"])
-		}
-	}
-	return err
-}
-
 // feed sends count messages to an application, or fewer if ctx ends. A message without a confirmation is not sent
 // again, and may or may not arrive.
 func (c *counterpart) feed(ctx context.Context, a application, count int, pace time.Duration) {
-	conn := &connection{nodes: c.nodes}
+	conn := newConnection(c.nodes)
 	defer conn.close()
 	for range count {
 		if _, err := conn.open(ctx); err != nil {
@@ -132,19 +41,11 @@ func (c *counterpart) feed(ctx context.Context, a application, count int, pace t
 	}
 }
 
-// collect handles the messages of a queue until ctx ends. It skips a message that returns because the counterpart's own
-// acknowledgement was lost.
+// collect handles the messages of a queue until ctx ends.
 func (c *counterpart) collect(ctx context.Context, queue string, handle func(*wire.Frame)) {
-	conn, seen := &connection{nodes: c.nodes}, map[string]bool{}
-	once := func(message *wire.Frame) {
-		id := message.Headers["message-id"]
-		if !seen[id] || message.Headers["redelivered"] != "true" {
-			seen[id] = true
-			handle(message)
-		}
-	}
+	conn := newConnection(c.nodes)
 	for timing.Sleep(ctx, 100*time.Millisecond) == nil {
-		_ = conn.consume(ctx, time.Hour, once, "destination", "/queue/"+queue) // the disturbances break the connection
+		_ = conn.consume(ctx, time.Hour, handle, "destination", "/queue/"+queue) // the disturbances break the connection
 	}
 }
 
@@ -162,7 +63,7 @@ func (c *counterpart) answer(ctx context.Context, a application) {
 			if timing.Sleep(ctx, replyDelay) != nil {
 				return
 			}
-			conn := &connection{nodes: c.nodes} // the refusal of one reply ends its connection
+			conn := newConnection(c.nodes) // the refusal of one reply ends its connection
 			defer conn.close()
 			_ = conn.send(ctx, request.Headers["reply-to"], request.Body) // the ledger counts a missing reply as lost
 		})
@@ -171,7 +72,7 @@ func (c *counterpart) answer(ctx context.Context, a application) {
 
 // drain records the messages that the broker still has for an application that has ended.
 func (c *counterpart) drain(ctx context.Context, a application) error {
-	conn, headers := &connection{nodes: c.nodes}, []string{"destination", a.destination()}
+	conn, headers := newConnection(c.nodes), []string{"destination", a.destination()}
 	switch a.role {
 	case durableSubscriber:
 		conn.headers, headers = []string{"client-id", a.name}, append(headers, "activemq.subscriptionName", a.name)

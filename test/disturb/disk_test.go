@@ -2,8 +2,8 @@ package disturb
 
 import (
 	"bufio"
-	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -12,13 +12,14 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
 const (
 	flushTime  = 3 * time.Second
 	fullTime   = 8 * time.Second
-	storeLimit = 100 << 20 // KahaDB frees space in files of 32 MB
+	storeLimit = 80 << 20 // KahaDB frees space in files of 32 MB
 )
 
 var smallStore = fmt.Sprintf(`<systemUsage><systemUsage><storeUsage><storeUsage limit="%d"/></storeUsage></systemUsage></systemUsage>`, storeLimit)
@@ -50,7 +51,7 @@ func (s *scene) delayFlush() {
 // holdFlush waits, and checks that the flush is one on which confirmations depend. A cluster may change its master instead.
 func (s *scene) holdFlush() {
 	began := time.Now()
-	probe := &connection{nodes: s.counterpart.nodes}
+	probe := newConnection(s.counterpart.nodes)
 	defer probe.close()
 	ctx, cancel := context.WithTimeout(s.ctx, flushTime)
 	defer cancel()
@@ -62,35 +63,37 @@ func (s *scene) holdFlush() {
 
 // fillStore fills the store with another queue until the broker holds senders back, and empties that queue after a while.
 func (s *scene) fillStore() {
-	filler := &connection{nodes: s.counterpart.nodes, headers: []string{"heart-beat", wire.NoHeartBeats}}
-	stored := 0
-	for _, size := range []int{1 << 20, 16 << 10, 64} { // a smaller message may still fit
-		stored += s.sendUntilHeld(filler, size, 2*storeLimit-stored)
-	}
-	if stored < storeLimit/2 {
-		s.t.Fatalf("the broker has held a sender back after only %d bytes", stored)
+	filler := newConnection(s.counterpart.nodes, "heart-beat", wire.NoHeartBeats)
+	defer filler.close()
+	log := s.system.master(s.ctx).Log
+	full := func() bool { return log.Find(0, wording.StoreFull) != "" }
+	for _, size := range []int{1 << 20, 16 << 10, 256} { // a smaller message may still fit
+		s.sendUntilHeld(filler, size, full)
 	}
 	s.hold(fullTime)
-	must(s.t, filler.consume(s.ctx, 2*time.Second, func(*wire.Frame) {}, "destination", "/queue/filler", "activemq.prefetchSize", "8"))
+	must(s.t, filler.consume(s.ctx, 3*time.Second, func(*wire.Frame) {}, "destination", "/queue/filler", "activemq.prefetchSize", "8"))
 	// ActiveMQ frees the space at its next cleanup, which can take 30 seconds.
 	ctx, cancel := context.WithTimeout(s.ctx, startLimit)
 	defer cancel()
-	defer filler.close()
 	must(s.t, filler.send(ctx, "/queue/probe", []byte("probe")))
 }
 
-// sendUntilHeld returns the bytes that the broker has confirmed, which must stay below the limit.
-func (s *scene) sendUntilHeld(filler *connection, size, limit int) (stored int) {
+// sendUntilHeld sends until a message gets no confirmation, and the broker has logged that its store is full.
+func (s *scene) sendUntilHeld(filler *connection, size int, full func() bool) {
 	defer filler.close()
-	for body := bytes.Repeat([]byte("x"), size); stored < limit; stored += size {
-		ctx, cancel := context.WithTimeout(s.ctx, 3*time.Second)
-		err := filler.send(ctx, "/queue/filler", body)
+	client, err := filler.open(s.ctx)
+	must(s.t, err)
+	body := make([]byte, size)
+	rand.Read(body) // a store may compress anything else
+	for range 2 * storeLimit >> 20 {
+		ctx, cancel := context.WithTimeout(s.ctx, 2*time.Second)
+		err := client.Do(ctx, "SEND", body, "destination", "/queue/filler", "persistent", "true")
 		cancel()
-		if errors.Is(err, context.DeadlineExceeded) {
-			return stored
+		if !errors.Is(err, context.DeadlineExceeded) {
+			must(s.t, err)
+		} else if full() {
+			return
 		}
-		must(s.t, err)
 	}
-	s.t.Fatal("the store has not become full")
-	return stored
+	s.t.Fatalf("the store still accepts messages of %d bytes", size)
 }

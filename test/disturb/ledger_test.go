@@ -43,6 +43,7 @@ type cell struct {
 	stuck      int
 	exceptions int
 	pause      time.Duration // the longest time for which a message has waited, or no message has had an effect
+	halted     bool          // the application has not resumed
 }
 
 // A period limits the messages that count to those that first appear in it.

@@ -29,9 +29,16 @@ var clientVersions = []string{"5.15.16", "5.19.13", "6.1.8", latestActiveMQ}
 
 var smallJVM = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xms16m", "-Xmx128m"}
 
-// bootClient returns the version that Spring Boot uses while the other applications use the given one.
-func bootClient(version string) string {
-	return clientVersions[2+slices.Index(clientVersions, version)%2]
+// client returns the version of ActiveMQ's client in the application, or "" if it uses another library.
+func (a application) client(version string) string {
+	switch {
+	case a.program == springBoot:
+		return clientVersions[2+slices.Index(clientVersions, version)%2]
+	case a.dialect == tcp || a.dialect == failover:
+		return version
+	default:
+		return ""
+	}
 }
 
 // newPrograms returns the processes that run the applications, not yet started. They report to the ledger.
@@ -58,7 +65,7 @@ func (a application) command(t *testing.T, version string) (name string, argv []
 	java := append([]string{"java"}, smallJVM...)
 	switch a.program {
 	case springBoot:
-		return a.name, slices.Concat(java, a.settings, []string{"-cp", classPath(t, bootClient(version), "boot"), "Shop"})
+		return a.name, slices.Concat(java, a.settings, []string{"-cp", classPath(t, a.client(version), "boot"), "Shop"})
 	case plainJava:
 		return "plain", append(java, "-cp", classPath(t, version, "plain"), "Application")
 	default:

@@ -179,6 +179,21 @@ func (s *scene) begin() {
 	s.hold(replyDelay + pace) // the messages that a disturbance catches in flight lie in the period
 }
 
+// suffer applies one disturbance, and returns the cells by application.
+func (s *scene) suffer(d disturbance) map[string]cell {
+	s.begin()
+	d.apply(s)
+	s.system.master(s.ctx)
+	halted := s.awaitTraffic(patience)
+	cells := s.finish(patience)
+	for _, name := range halted {
+		c := cells[name]
+		c.halted = true
+		cells[name] = c
+	}
+	return cells
+}
+
 // finish ends the applications, and returns their cells by name. The limit applies to their last messages.
 func (s *scene) finish(limit time.Duration) map[string]cell {
 	s.settle(limit)

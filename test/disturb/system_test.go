@@ -14,15 +14,16 @@ import (
 
 // A product is a column of the table.
 type product struct {
-	name     string
+	name     string // for the flag -systems
+	title    string
 	activeMQ bool
 	nodes    int
 }
 
 var (
-	activeMQ   = product{name: "activemq", activeMQ: true, nodes: 1}
-	oneNode    = product{name: "one", nodes: 1}
-	threeNodes = product{name: "three", nodes: 3}
+	activeMQ   = product{name: "activemq", title: "ActiveMQ " + latestActiveMQ, activeMQ: true, nodes: 1}
+	oneNode    = product{name: "one", title: "one node", nodes: 1}
+	threeNodes = product{name: "three", title: "three nodes", nodes: 3}
 	products   = []product{activeMQ, oneNode, threeNodes}
 )
 
@@ -66,6 +67,7 @@ func startSystem(ctx context.Context, t *testing.T, p product, name, elements st
 	}
 	for _, n := range s.nodes {
 		n.Log = logTo(t, n.Name, nil)
+		n.Fell = func(err error) { t.Errorf("%s has exited: %v", n.Name, err) }
 		must(t, n.Start())
 	}
 	s.awaitComplete(ctx)
@@ -129,6 +131,9 @@ func (s *system) addressesThrough(route func(address string) string) (a addresse
 func (s *system) master(ctx context.Context) *proc.Node {
 	i := -1
 	require(ctx, s.t, "a node accepts clients", func() bool {
+		if !slices.ContainsFunc(s.nodes, (*proc.Node).Running) {
+			s.t.Fatalf("no node is running:\n%s", s.nodes[0].Log.Tail(20))
+		}
 		i = slices.IndexFunc(s.nodes, (*proc.Node).Accepts)
 		return i >= 0
 	})

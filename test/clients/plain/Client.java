@@ -24,17 +24,23 @@ final class Client {
     }
 
     void run() throws InterruptedException {
-        ConnectionFactory factory = app.url().contains("amqp:") ? new JmsConnectionFactory(app.url()) : new ActiveMQConnectionFactory(app.url());
+        String[] urls = app.url().startsWith("tcp:") ? app.url().split(",") : new String[] {app.url()};
         while (true) {
-            try (Connection connection = factory.createConnection()) {
-                work(connection);
-            } catch (JMSException e) {
-                if (connected) { // the number of failed attempts to connect only measures the pause
-                    app.say("exception", e);
-                }
+            for (String url : urls) {
+                connect(url.contains("amqp:") ? new JmsConnectionFactory(url) : new ActiveMQConnectionFactory(url));
             }
-            connected = false;
             app.waitBeforeRetry();
+        }
+    }
+
+    private void connect(ConnectionFactory factory) throws InterruptedException {
+        connected = false;
+        try (Connection connection = factory.createConnection()) {
+            work(connection);
+        } catch (JMSException e) {
+            if (connected) { // the number of failed attempts to connect only measures the pause
+                app.say("exception", e);
+            }
         }
     }
 

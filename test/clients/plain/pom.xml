@@ -25,9 +25,19 @@
         <atomikos.classifier>jakarta</atomikos.classifier>
       </properties>
     </profile>
+    <!-- The resource adapter is not available in every version of the client, so the nearest one stands in. -->
     <profile>
-      <!-- The resource adapter is not published for this version of the client. -->
-      <id>latest</id>
+      <id>5.15.16</id>
+      <activation><property><name>activemq</name><value>5.15.16</value></property></activation>
+      <properties><adapter>5.15.3</adapter></properties>
+    </profile>
+    <profile>
+      <id>5.19.13</id>
+      <activation><property><name>activemq</name><value>5.19.13</value></property></activation>
+      <properties><adapter>5.18.3</adapter></properties>
+    </profile>
+    <profile>
+      <id>6.4.1</id>
       <activation><property><name>activemq</name><value>6.4.1</value></property></activation>
       <properties><adapter>6.3.1</adapter></properties>
     </profile>
