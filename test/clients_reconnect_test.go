@@ -28,11 +28,10 @@ type library struct {
 	delay   time.Duration // the longest wait of the library until it has tried every node
 }
 
+// libraries lacks the Java clients, whose reconnects test/disturb covers.
 var libraries = []library{
-	{"spring", "java", "tcp", "queue topic", time.Second},
 	{"cpp", "c++", "tcp", "queue topic", time.Second},
 	{"nms", "dotnet", "tcp", "queue topic", time.Second},
-	{"qpid", "java", "amqp", "queue topic", time.Second},
 	{"proton", "python", "amqp", "queue topic", time.Second},
 	{"rhea", "node", "amqp", "queue topic", time.Second},
 	{"stomppy", "python", "stomp", "queue topic", time.Second},
@@ -75,7 +74,7 @@ func TestClientsReconnect(t *testing.T) {
 	if len(names) == 0 {
 		t.Skip("make test-reconnect runs this")
 	}
-	chosen, commands := buildLibraries(t, names)
+	chosen, commands := buildLibraries(t, libraries, names)
 	for _, mode := range []string{"master", "all"} {
 		t.Run("clients="+mode, func(t *testing.T) {
 			ctx := timeout(t, 15*time.Minute)
@@ -92,11 +91,11 @@ func TestClientsReconnect(t *testing.T) {
 	}
 }
 
-// buildLibraries returns the installed libraries among names, which may be "all", and their command lines.
-func buildLibraries(t *testing.T, names []string) ([]library, map[string][]string) {
+// buildLibraries returns the installed libraries with the given names, which may be "all", and their command lines.
+func buildLibraries(t *testing.T, offered []library, names []string) ([]library, map[string][]string) {
 	var chosen []library
 	commands, dir := map[string][]string{}, t.TempDir()
-	for _, l := range libraries {
+	for _, l := range offered {
 		if !slices.Contains(names, "all") && !slices.Contains(names, l.name) {
 			continue
 		}
@@ -208,11 +207,8 @@ func (m *matrix) runFaults(ctx context.Context) {
 
 	// When the nodes end one after another, a client can lose a connection that it is still restoring.
 	// The .NET client can then stall for 30 seconds, as it does with ActiveMQ.
-	// Spring closes its connection after a failed commit. If the node ends before it answers, the Java
-	// client waits for its closeTimeout, also with ActiveMQ.
 	for _, kind := range []string{"queue", "topic"} {
 		m.delays["nms-"+kind] += 30 * time.Second
-		m.delays["spring-"+kind] += 15 * time.Second
 	}
 	for _, n := range m.Nodes {
 		if err := n.Stop(ctx); err != nil {

@@ -73,29 +73,16 @@ func silentSuite(t *testing.T) time.Duration {
 	return d
 }
 
-// startSpringBoot starts streams in a Spring Boot application, which has the manual's settings.
-func (m *matrix) startSpringBoot(ctx context.Context, pace time.Duration, names ...string) {
-	url := "failover:(tcp://" + strings.Join(m.OpenWire(), ",tcp://") + ")?nested.connectionTimeout=2000&nested.soTimeout=2000" +
-		"&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
-	app := jmsProgram(ctx, jmsClient(m.t, "6.4.1", "boot"), append([]string{"BootStreams", url}, names...)...)
-	app.Env = append(os.Environ(), fmt.Sprint("PACE_MS=", pace.Milliseconds()))
-	m.streams.start(app, names...)
+// javaLibraries run only here, for the time that they need to leave a silent master.
+var javaLibraries = []library{
+	{"spring", "java", "tcp", "queue topic", time.Second},
+	{"qpid", "java", "amqp", "queue topic", time.Second},
 }
 
-func TestSilentMasterAndSpringBoot(t *testing.T) {
-	silentSuite(t)
-	ctx, net := timeout(t, time.Duration(5+rounds(10))*time.Minute), hosts.New(t, 3)
-	m := startMatrix(ctx, t, false, net.Hosts)
-	m.startSpringBoot(ctx, 100*time.Millisecond, "boot")
-	m.delays["boot"] += 5 * time.Second // after a failed commit, a listener opens a new connection, perhaps to the silent node
-	m.silenceMasters(ctx, net, rounds(10))
-	m.streams.finish(ctx)
-}
-
-// The other libraries have the settings of the manual.
+// The libraries have the settings of the manual.
 func TestSilentMasterAndLibraries(t *testing.T) {
 	silentSuite(t)
-	chosen, commands := buildLibraries(t, strings.Fields(os.Getenv("QUORATE_RECONNECT")))
+	chosen, commands := buildLibraries(t, slices.Concat(javaLibraries, libraries), strings.Fields(os.Getenv("QUORATE_RECONNECT")))
 	for _, mode := range []string{"master", "all"} {
 		t.Run("clients="+mode, func(t *testing.T) {
 			ctx, net := timeout(t, time.Duration(5+rounds(10))*time.Minute), hosts.New(t, 3)
@@ -123,7 +110,9 @@ func TestSilentClientUnderLoad(t *testing.T) {
 	for i := range 16 {
 		names = append(names, fmt.Sprint("boot-", i))
 	}
-	m.startSpringBoot(ctx, 0, names...)
+	url := "failover:(tcp://" + strings.Join(m.OpenWire(), ",tcp://") + ")?nested.connectionTimeout=2000" +
+		"&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
+	m.streams.start(jmsProgram(ctx, jmsClient(t, "6.4.1", "boot"), append([]string{"BootStreams", url}, names...)...), names...)
 	m.streams.advance(ctx, 10)
 	app := m.streams.programs[0].cmd.Process
 	for _, step := range []struct {

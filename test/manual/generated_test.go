@@ -60,7 +60,7 @@ func writeExamples(b *strings.Builder) {
 		fmt.Fprintf(b, "\n## %s\n\n```%s\n%s```\n", path.Base(file), language, read(file))
 	}
 	b.WriteString("\n## Connection settings\n\nWith these settings, each library finds a working node after a failure. " +
-		"`nodes` holds the host and port of every node.\nThe links lead to complete programs, which `make test-reconnect` runs.\n")
+		"`nodes` holds the host and port of every node.\nThe links lead to complete programs, which `make suite NAME=silent` runs.\n")
 	marked := regexp.MustCompile(`(?ms)^( *)(?://|#) example: ([^\n]+)(.*?)\n *(?://|#) end of example`)
 	for _, name := range []string{"JmsStreams.java", "Streams.cs", "streams.cpp", "streams.py", "streams.js", "mosquitto.conf"} {
 		file := "test/clients/streams/" + name

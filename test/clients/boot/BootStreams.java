@@ -1,4 +1,3 @@
-import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
 import jakarta.jms.TextMessage;
 import java.io.IOException;
@@ -11,23 +10,19 @@ import org.apache.activemq.transport.DefaultTransportListener;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.activemq.autoconfigure.ActiveMQConnectionFactoryCustomizer;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
-import org.springframework.boot.jms.ConnectionFactoryUnwrapper;
-import org.springframework.boot.jms.autoconfigure.DefaultJmsListenerContainerFactoryConfigurer;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jms.JmsException;
 import org.springframework.jms.annotation.JmsListenerConfigurer;
-import org.springframework.jms.config.DefaultJmsListenerContainerFactory;
 import org.springframework.jms.config.SimpleJmsListenerEndpoint;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.jms.support.JmsUtils;
 
 /**
- * Runs streams in a Spring Boot application with pooled senders and transacted listeners. A listener passes each
+ * Runs streams at full speed in a Spring Boot application with a pool and transacted listeners. A listener passes each
  * message on to a second queue, whose listener reports it. See ../README.md for the output.
  */
 @EnableAutoConfiguration
 public class BootStreams {
-    private static final int PACE_MS = Integer.parseInt(System.getenv().getOrDefault("PACE_MS", "100"));
     private static final int MAX_BACKLOG = 100;
     private static final Map<String, Integer> RECEIVED = new ConcurrentHashMap<>();
     private static final PrintStream EVENTS = System.out;
@@ -54,11 +49,11 @@ public class BootStreams {
         try {
             int number = 0;
             while (sending) {
-                boolean ahead = number - RECEIVED.getOrDefault(name, 0) >= MAX_BACKLOG;
-                if (!ahead) {
+                if (number - RECEIVED.getOrDefault(name, 0) < MAX_BACKLOG) {
                     template.convertAndSend(name + ".in", Integer.toString(++number));
+                } else {
+                    Thread.sleep(1);
                 }
-                Thread.sleep(ahead ? 1 : PACE_MS);
             }
             say(name, "ended", number);
         } catch (JmsException | InterruptedException e) {
@@ -77,16 +72,7 @@ public class BootStreams {
     }
 
     @Bean
-    DefaultJmsListenerContainerFactory jmsListenerContainerFactory(
-            DefaultJmsListenerContainerFactoryConfigurer configurer, ConnectionFactory pool) {
-        var factory = new DefaultJmsListenerContainerFactory();
-        configurer.configure(factory, ConnectionFactoryUnwrapper.unwrap(pool));
-        return factory;
-    }
-
-    @Bean
-    JmsListenerConfigurer listeners(ConnectionFactory pool) {
-        var template = new JmsTemplate(ConnectionFactoryUnwrapper.unwrap(pool)); // joins a listener's transaction
+    JmsListenerConfigurer listeners(JmsTemplate template) {
         return registrar -> names.forEach(name -> {
             registrar.registerEndpoint(listener(name + ".in", body -> template.convertAndSend(name + ".out", body)));
             registrar.registerEndpoint(listener(name + ".out", body -> {

@@ -1,5 +1,5 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
-  <!-- The libraries of BootStreams.java. -->
+  <!-- The libraries of the Spring Boot applications here. -->
   <modelVersion>4.0.0</modelVersion>
   <groupId>quorate</groupId>
   <artifactId>boot</artifactId>
