@@ -36,7 +36,7 @@ func (c *connection) open(ctx context.Context) (*wire.Client, error) {
 	for {
 		node := c.nodes[0]
 		c.nodes = append(c.nodes[1:len(c.nodes):len(c.nodes)], node)
-		if answers(node) {
+		if len(c.nodes) == 1 || answers(node) {
 			if client, err := wire.DialClient(node, headers...); err == nil {
 				c.client = client
 				return client, nil

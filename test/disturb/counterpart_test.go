@@ -56,18 +56,24 @@ func (c *counterpart) record(ctx context.Context, queue string, e event) {
 
 // answer replies to the requests of an application until ctx ends.
 func (c *counterpart) answer(ctx context.Context, a application) {
+	type request struct {
+		*wire.Frame
+		due time.Time
+	}
+	requests := make(chan request, 1000)
 	var replies sync.WaitGroup
-	defer replies.Wait()
-	c.collect(ctx, a.name, func(request *wire.Frame) {
-		replies.Go(func() {
-			if timing.Sleep(ctx, replyDelay) != nil {
-				return
+	replies.Go(func() {
+		conn := newConnection(c.nodes)
+		defer conn.close()
+		for r := range requests {
+			if timing.Sleep(ctx, time.Until(r.due)) == nil {
+				_ = conn.send(ctx, r.Headers["reply-to"], r.Body) // the ledger counts a missing reply as lost
 			}
-			conn := newConnection(c.nodes) // the refusal of one reply ends its connection
-			defer conn.close()
-			_ = conn.send(ctx, request.Headers["reply-to"], request.Body) // the ledger counts a missing reply as lost
-		})
+		}
 	})
+	c.collect(ctx, a.name, func(f *wire.Frame) { requests <- request{f, time.Now().Add(replyDelay)} })
+	close(requests)
+	replies.Wait()
 }
 
 // drain records the messages that the broker still has for an application that has ended.
