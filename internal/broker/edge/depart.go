@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 )
 
@@ -18,6 +19,15 @@ func (c *line) PrepareDisconnect(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	if c.stopDeliveries(ctx) {
+		c.ec.awaitSettled(ctx)
+		c.awaitCatchUp(ctx)
+	}
+}
+
+// stopDeliveries also updates the count of the messages that the disconnect would discard. It reports whether the master has
+// answered in time.
+func (c *line) stopDeliveries(ctx context.Context) bool {
 	stopped := make(chan struct{})
 	q := c.request(relaywire.CallStopDeliveries, relaywire.None{})
 	q.update = c.ec.recordDiscarded
@@ -27,9 +37,25 @@ func (c *line) PrepareDisconnect(ctx context.Context) {
 	c.ec.e.submit(q)
 	select {
 	case <-stopped:
-		c.ec.awaitSettled(ctx)
+		return true
 	case <-ctx.Done():
+		return false
 	}
+}
+
+// awaitCatchUp gives a busy client time to finish the messages that its disconnect would discard.
+func (c *line) awaitCatchUp(ctx context.Context) {
+	for c.wouldDiscard() {
+		if timing.Sleep(ctx, catchUpPoll) != nil || !c.stopDeliveries(ctx) {
+			return
+		}
+	}
+}
+
+func (c *line) wouldDiscard() bool {
+	c.ec.e.mu.Lock()
+	defer c.ec.e.mu.Unlock()
+	return c.ec.discarded > 0 && !c.Ended.Load()
 }
 
 const (
@@ -38,6 +64,7 @@ const (
 	departingTimeout = 2 * time.Second
 	departingQuiet   = 500 * time.Millisecond
 	departingPoll    = 2 * time.Millisecond
+	catchUpPoll      = 50 * time.Millisecond
 )
 
 // awaitSettled waits until the stopped subscriptions have no outstanding deliveries.

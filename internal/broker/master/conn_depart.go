@@ -24,6 +24,11 @@ func (c *localConn) stopDeliveries() error {
 	if c.master.countArrivals(c.Ctx) != nil { // a dispatch may be in progress
 		return broker.ErrConnectionClosed
 	}
+	if c.marked.CompareAndSwap(false, true) { // the edge repeats the call until they have caught up
+		for _, box := range c.endingMailboxes() {
+			box.markForDisconnect()
+		}
+	}
 	return nil
 }
 

@@ -48,6 +48,7 @@ type connection struct {
 	aborted    atomic.Bool       // abort was called
 	left       atomic.Bool       // Leave was called
 	departing  atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
+	marked     atomic.Bool       // stopDeliveries has marked the endingMailboxes
 	discarded  atomic.Int64      // see countDiscarded
 	done       chan struct{}     // closed when all resources of the connection are released
 	lastID     atomic.Uint64     // ID of the last delivery

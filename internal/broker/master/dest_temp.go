@@ -252,10 +252,7 @@ func (ts *tempDestinations) consumersOf(d message.Destination) int64 {
 	return 0
 }
 
-func (ts *tempDestinations) delete(d message.Destination) { ts.deleteFor(d, ledger.TemporaryDeleted) }
-
-// deleteFor deletes a temporary destination. Its messages exit with the given reason.
-func (ts *tempDestinations) deleteFor(d message.Destination, reason ledger.Reason) {
+func (ts *tempDestinations) delete(d message.Destination) {
 	ms := ts.master
 	inGrace := ts.inGrace()
 	ms.registry.mu.Lock()
@@ -263,7 +260,7 @@ func (ts *tempDestinations) deleteFor(d message.Destination, reason ledger.Reaso
 	x := ms.registry.temps[d]
 	delete(ms.registry.temps, d)
 	ms.registry.mu.Unlock()
-	ts.release(d, x, reason)
+	ts.release(d, x, ledger.TemporaryDeleted)
 }
 
 // release releases the *mailbox or *topic of a temporary destination that has left the registry.
@@ -351,9 +348,10 @@ func (c *localConn) endTempWithConn(d message.Destination) {
 	switch {
 	case c.returns() && c.detachTemp(d):
 	case c.Info().Via != "" && c.parkMirror(d):
-	case c.endsForTransfer():
-		c.master.temps.deleteFor(d, ledger.NotHandedOver)
 	default:
+		if box, _ := c.master.registry.find(d); box != nil && c.endsForTransfer() {
+			box.endAtTransfer()
+		}
 		c.master.temps.delete(d)
 	}
 }

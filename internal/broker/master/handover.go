@@ -41,7 +41,8 @@ type HandoverReport struct {
 	Temporary     int   // temporary destinations that were passed on
 	Subscriptions int   // non-durable topic subscriptions that were passed on
 	Discarded     int64 // messages that were not passed on; see ledger.NotHandedOver
-	Excess        int64 // those of them that exceeded the limit, were held by a prepared XA branch, end with a relayed connection, or could not be read or written
+	Excess        int64 // equals Discarded, and fails an unforced transfer
+	Missed        int64 // messages that arrived during the transfer, for a client that had kept up and cannot resume them
 
 	// Unacknowledged names the consumers that were disconnected with unacknowledged messages, and whose
 	// clients may reject those messages as duplicates.
@@ -55,6 +56,7 @@ type handoverProgress struct {
 	begun  atomic.Bool  // no new client is accepted, and most deliveries have stopped
 	sealed atomic.Bool  // the state is being exported, so no request is accepted and nothing is delivered
 	passed atomic.Int64 // messages that are in the log for the next master
+	missed atomic.Int64 // see HandoverReport.Missed
 	growth handoverGrowth
 
 	imported atomic.Int64 // bytes of the messages from the previous master, which no limit of this one may discard
@@ -150,7 +152,8 @@ func (b *Broker) BeginHandover(ctx context.Context, o HandoverOptions) {
 	}
 	ms.stopping.Store(true)
 	ms.handover.begun.Store(true)
-	if ms.syncShards(ctx) != nil { // a dispatch may be in progress
+	err := ms.syncShards(ctx) // a dispatch may be in progress
+	if ms.handover.settleEnding(ctx, o.Lossless); err != nil {
 		return
 	}
 	poll := time.NewTicker(handoverPoll)
@@ -253,12 +256,13 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	report, err := ms.handover.export(ctx, wills)
 	if err != nil {
 		lost, _ := ms.handover.countVolatile()
-		report = HandoverReport{Discarded: lost, Excess: lost}
+		report = HandoverReport{Discarded: lost}
 	} else {
 		ms.retained.logVolatileNotes(ctx)
 	}
 	ms.handover.passed.Store(report.Messages)
 	report.Discarded += int64(ms.accounts.totals.Balance(0).Count(ledger.NotHandedOver))
+	report.Excess, report.Missed = report.Discarded, ms.handover.missed.Load()
 	report.Unacknowledged = ms.handover.unacknowledgedConsumers()
 	return report, err
 }

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"context"
 	"maps"
 	"slices"
 )
@@ -18,12 +19,21 @@ func (b *Broker) VolatileMessages() int64 {
 }
 
 // HandoverSize returns the size of the messages that VolatileMessages counts. complete is false if a
-// planned transfer would now discard messages.
-func (b *Broker) HandoverSize() (size int64, complete bool) { return b.WatchHandover()() }
+// planned transfer would now discard messages. It cannot wait for acknowledgements, so it disregards recent deliveries.
+func (b *Broker) HandoverSize() (size int64, complete bool) {
+	return b.watchHandover(func(box *mailbox) bool {
+		return box.waitingVolatile(box.shard.master.now()-inFlightAge.Milliseconds()) > 0
+	})()
+}
 
 // WatchHandover returns a HandoverSize that tells a backlog from messages in flight, which a busy broker
 // always has. A mailbox or prepared branch counts only until it is done with the messages of the first call.
 func (b *Broker) WatchHandover() func() (size int64, complete bool) {
+	return b.watchHandover(func(*mailbox) bool { return true })
+}
+
+// watchHandover is WatchHandover for the mailboxes that pass a test.
+func (b *Broker) watchHandover(counts func(*mailbox) bool) func() (size int64, complete bool) {
 	var waiting map[any]backlogMark
 	return func() (size int64, complete bool) {
 		ms := b.current()
@@ -45,7 +55,7 @@ func (b *Broker) WatchHandover() func() (size int64, complete bool) {
 		}
 		for _, box := range ms.handover.volatileMailboxes() {
 			size += box.stats.volatileBytes.Load()
-			if ms.handover.losesBacklog(box, (*localConn).mayEndAtTransfer) {
+			if box.isLostAtTransfer((*localConn).mayEndAtTransfer) && counts(box) {
 				note(box, box)
 			}
 		}
@@ -112,29 +122,36 @@ func (b *mailbox) isExpendable() bool {
 	return c.standsFor.lost && !isMirror
 }
 
-// losesBacklog reports whether a mailbox has undelivered messages, and a client that cannot resume it or that ends.
-func (h *handoverProgress) losesBacklog(box *mailbox, ends func(*localConn) bool) bool {
-	if box.id != 0 {
+// isLostAtTransfer reports whether a mailbox belongs to a client that cannot resume it, or to one for which ends is true.
+func (b *mailbox) isLostAtTransfer(ends func(*localConn) bool) bool {
+	owner := b.endsWith()
+	switch {
+	case owner == nil:
 		return false
+	case owner.standsIn():
+		return owner.Info().Via != ""
+	case b.isTopicSubscriber() && !slices.ContainsFunc(b.allSources(), func(l *source) bool { return l.sub.resumable() }):
+		return true
 	}
-	waiting := box.undeliveredVolatile()
-	for _, l := range box.allSources() {
-		if box.isTopicSubscriber() && l.sub.resumable() && !ends(l.sub.conn) {
-			return false
-		}
+	return !owner.resumable() || ends(owner)
+}
+
+// settleEnding marks the mailboxes that the transfer cannot pass on, and gives their consumers time to catch up. They have just
+// done so in the check before a lossless transfer, so only such a transfer waits long.
+func (h *handoverProgress) settleEnding(ctx context.Context, lossless bool) {
+	ending := slices.DeleteFunc(h.volatileMailboxes(), func(box *mailbox) bool {
+		return !box.isLostAtTransfer(func(*localConn) bool { return false })
+	})
+	for _, box := range ending {
+		box.markForDisconnect()
 	}
-	var owner *localConn
-	if sources := box.allSources(); !box.isTopicSubscriber() {
-		if owner = tempOwner(box); owner.resumable() && !ends(owner) {
-			return false
-		}
-	} else if len(sources) > 0 {
-		owner = sources[0].sub.conn
+	limit := handoverQuiet
+	if lossless {
+		limit = catchUpTime
 	}
-	if waiting <= 0 || owner == nil {
-		return false
-	}
-	return !owner.standsIn() || owner.Info().Via != ""
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	awaitCatchUp(ctx, slices.DeleteFunc(ending, func(box *mailbox) bool { return len(box.consumers()) == 0 }), h.growth.tooLarge)
 }
 
 // endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.
@@ -181,10 +198,8 @@ func (h *handoverProgress) fragileConns() (all map[*relayConn]*localConn) {
 
 // fragileOwner returns the open, relayed connection whose disconnect deletes a mailbox. rc is nil if there is none.
 func (b *mailbox) fragileOwner() (c *localConn, rc *relayConn) {
-	if b.id == 0 && !b.isTopicSubscriber() {
-		c = tempOwner(b)
-	} else if sources := b.allSources(); b.id == 0 && len(sources) > 0 && !sources[0].sub.readsAdvisories() {
-		c = sources[0].sub.conn
+	if !slices.ContainsFunc(b.allSources(), func(l *source) bool { return l.sub.readsAdvisories() }) {
+		c = b.endsWith()
 	}
 	if c != nil && !c.Info().Resumes {
 		rc, _ = c.Outlet.(*relayConn)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/handover"
-	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
@@ -209,7 +208,7 @@ func (s *subscription) endWithConn() {
 		return
 	}
 	if c.endsForTransfer() && !s.readsAdvisories() {
-		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ledger.NotHandedOver) }})
+		box.endAtTransfer()
 	}
 }
 

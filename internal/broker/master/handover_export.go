@@ -233,54 +233,54 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 		x.record.Queues, target = append(x.record.Queues, q), &q.Backlog
 	case target == nil && box.isTopicSubscriber() && broker.IsAdvisory(box.dest):
 		return nil
+	case target == nil:
+		(&exit{box: box, reason: box.reasonAtTransfer()}).countVolatile(box.stats.volatile.Load())
+		return nil
 	}
-	passed := 0
-	if target != nil {
-		list, err := snap.read(ctx, x.limit-x.report.Bytes)
-		if err != nil {
-			return err
-		}
-		target.Messages, passed = list, len(list)
-		for i := range list {
-			x.report.Bytes += int64(list[i].Size)
-		}
+	if err := x.fill(ctx, target, snap, x.limit-x.report.Bytes); err != nil {
+		return err
 	}
-	var doomed int64 // the next master discards them with their connection
-	if x.master.handover.losesBacklog(box, (*localConn).endsAtTransfer) {
-		doomed = min(int64(passed), max(box.undeliveredVolatile(), 0))
-	}
-	if c, rc := box.fragileOwner(); rc != nil && c.edgeLost() { // even a delivered message may not have reached the client
-		doomed = int64(passed)
-	} else if h := &x.master.handover; rc != nil {
+	passed := int64(len(target.Messages))
+	switch c, rc := box.fragileOwner(); {
+	case box.isLostAtTransfer((*localConn).endsAtTransfer), rc != nil && c.edgeLost():
+		x.report.Discarded += passed // the next master discards them with their connection
+	case rc != nil:
+		h := &x.master.handover
 		h.mu.Lock()
-		put(&h.atEdges, rc.rl.node, h.atEdges[rc.rl.node]+int64(passed)-doomed)
+		put(&h.atEdges, rc.rl.node, h.atEdges[rc.rl.node]+passed)
 		h.mu.Unlock()
+		fallthrough
+	default:
+		x.report.Messages += passed
 	}
-	x.report.Messages += int64(passed) - doomed
-	x.report.Discarded += doomed + snap.leaving // a rollback cannot return the latter
-	x.report.Excess += doomed + snap.leaving
+	x.report.Discarded += snap.leaving // a rollback cannot return them
 	(&exit{box: box, reason: ledger.Purged}).countVolatile(snap.purged)
-	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
+	if lost := box.stats.volatile.Load() - snap.leaving - passed; lost > 0 {
 		(&exit{box: box, reason: ledger.NotHandedOver}).countVolatile(lost)
-		if target != nil {
-			target.Partial = true
-			x.report.Excess += lost
-		}
+		target.Partial = true
 	}
 	return nil
 }
 
+// fill records the oldest messages of a mailbox that fit into limit bytes.
+func (x *export) fill(ctx context.Context, target *handover.Backlog, snap *boxSnapshot, limit int64) (err error) {
+	target.Messages, err = snap.read(ctx, limit)
+	for i := range target.Messages {
+		x.report.Bytes += int64(target.Messages[i].Size)
+	}
+	return err
+}
+
 // addExpendable is addMessages for the mailbox of a lost client. The messages that do not fit end as they would
 // without the transfer, so the report does not count them as discarded.
-func (x *export) addExpendable(ctx context.Context, snap *boxSnapshot) (err error) {
+func (x *export) addExpendable(ctx context.Context, snap *boxSnapshot) error {
 	rest := snap.box.stats.volatile.Load()
 	if target := x.targets[snap.box]; target != nil {
-		if target.Messages, err = snap.read(ctx, min(x.spare, x.limit-x.report.Bytes)); err != nil {
+		before := x.report.Bytes
+		if err := x.fill(ctx, target, snap, min(x.spare, x.limit-before)); err != nil {
 			return err
 		}
-		for _, m := range target.Messages {
-			x.spare, x.report.Bytes = x.spare-int64(m.Size), x.report.Bytes+int64(m.Size)
-		}
+		x.spare -= x.report.Bytes - before
 		x.report.Messages += int64(len(target.Messages))
 		rest -= int64(len(target.Messages))
 		target.Partial = target.Partial || rest > 0

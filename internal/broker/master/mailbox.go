@@ -50,6 +50,8 @@ type mailbox struct {
 	retained *retainedStore                // set for the mailbox of the retained message store, which delivers nothing
 	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
 
+	behind atomic.Pointer[backlogMark] // the messages that a planned disconnect waits for; see markForDisconnect
+
 	discarding atomic.Int32 // number of running calls of discardQueue and runBulkOp that stop the dispatch
 	emptying   atomic.Int32 // number of deletions that are moving non-persistent messages to the bin
 	selections atomic.Int32 // see keepPlaces

@@ -32,7 +32,7 @@ func (c *localConn) endingMailboxes() (all []*mailbox) {
 }
 
 // countDiscarded returns the number of messages that a planned disconnect discards, including those that Leave has
-// already discarded. It returns 0 for any other disconnect.
+// already discarded. It omits the mailboxes that have caught up since stopDeliveries, and returns 0 for any other disconnect.
 func (c *localConn) countDiscarded() (n int64) {
 	if !c.expected.Load() {
 		return 0
@@ -42,7 +42,9 @@ func (c *localConn) countDiscarded() (n int64) {
 		_ = c.master.countArrivals(c.master.ctx) // it fails only at the end of the term
 	}
 	for _, box := range boxes {
-		n += max(box.stats.volatile.Load(), 0)
+		if !c.marked.Load() || !box.catchesUp() {
+			n += max(box.stats.volatile.Load(), 0)
+		}
 	}
 	return max(n, c.discarded.Load())
 }
@@ -63,7 +65,7 @@ func (rl *relay) backlog(wait time.Duration) (int64, error) {
 	for end := time.Now().Add(wait); ; {
 		var total int64
 		for box, goal := range goals {
-			if n := box.undeliveredVolatile(); n > 0 && !box.hasPassed(goal) && !box.deleted.Load() {
+			if n := box.waitingVolatile(0); n > 0 && !box.hasPassed(goal) && !box.deleted.Load() {
 				total += n
 			} else {
 				delete(goals, box)
