@@ -277,18 +277,16 @@ func TestReplyThatOutlastsAnOutageIsDeadLettered(t *testing.T) {
 		}
 		west, east := start(t, "west"), startWith(t, master.Config{Name: "east", Limits: master.Limits{Reconnect: wait}}, 0)
 		west.connect(east, duplex)
-		replies := west.consume(west.client(), client.Spec{Destination: "/temp-queue/replies"})
+		west.send(west.client(), "/temp-queue/replies", "creates the queue, which has no consumer")
 		var name string
 		east.await("the mirror", func() bool {
 			for _, d := range east.Broker.Destinations() {
-				if d.Destination.Kind == message.TempQueue && d.Consumers > 0 {
+				if d.Destination.Kind == message.TempQueue {
 					name = d.Destination.Name
 				}
 			}
 			return name != ""
 		})
-		west.stop(replies)
-		east.awaitConsumers("temp-queue://"+name, 0)
 		east.send(east.client(), "/remote-temp-queue/"+name, "1", "2")
 		disconnect(west)
 		if transfer {

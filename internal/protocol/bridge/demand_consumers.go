@@ -117,9 +117,7 @@ func (t *table) remove(id wire.ConsumerID) {
 		if _, isMember := d.members[id]; !isMember {
 			continue
 		}
-		if len(d.members) == 1 && t.replyTopics[*d.info.Destination] {
-			// The last subscriber of a temporary topic remains until abandon, because the reply to its
-			// successor's request would overtake a new subscription.
+		if len(d.members) == 1 && t.keepsLastMember(*d.info.Destination) {
 			continue
 		}
 		d.removeConsumer(id)
@@ -127,9 +125,16 @@ func (t *table) remove(id wire.ConsumerID) {
 	}
 }
 
+// keepsLastMember reports whether the last consumer of a temporary destination remains until abandon. For a topic, the reply
+// to its successor's request would overtake a new subscription. For a queue, the replies to a disconnected requester must wait
+// at its own broker, which knows that it may have crashed. In a mirror, they would hinder a transfer.
+func (t *table) keepsLastMember(dest wire.Destination) bool {
+	return t.replyAddresses[dest] && (isTopic(dest) || len(t.byName[dest]) == 1)
+}
+
 // abandon removes all consumers of a deleted destination.
 func (t *table) abandon(dest wire.Destination) {
-	delete(t.replyTopics, dest)
+	delete(t.replyAddresses, dest)
 	for _, d := range t.byName[dest] {
 		clear(d.members)
 		d.exactCount = 0

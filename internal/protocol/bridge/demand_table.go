@@ -38,11 +38,11 @@ type table struct {
 	joined  []joinedQueue // see flow.createQueue
 
 	// The consumers and destinations of the target broker.
-	subscribers map[subscriber]*wire.ConsumerInfo      // the durable subscribers, served or not
-	complete    bool                                   // subscribers includes those that are offline
-	unserved    map[wire.ConsumerID]string             // the topics of the other subscribers, if the flow is passive
-	virtual     map[wire.ConsumerID][]wire.Destination // the topics of the virtual consumers; ActiveMQ gives them the real consumer's ID
-	replyTopics map[wire.Destination]bool              // the temporary topics that the flow mirrors
+	subscribers    map[subscriber]*wire.ConsumerInfo      // the durable subscribers, served or not
+	complete       bool                                   // subscribers includes those that are offline
+	unserved       map[wire.ConsumerID]string             // the topics of the other subscribers, if the flow is passive
+	virtual        map[wire.ConsumerID][]wire.Destination // the topics of the virtual consumers; ActiveMQ gives them the real consumer's ID
+	replyAddresses map[wire.Destination]bool              // the mirrored temporary destinations; see keepsLastMember
 }
 
 // A joinedQueue is the queue of a consumer that a static wildcard serves.
@@ -54,16 +54,16 @@ type joinedQueue struct {
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
 	return table{
-		terms:       t,
-		name:        name,
-		from:        from,
-		serves:      serves,
-		byName:      map[wire.Destination][]*demand{},
-		parts:       map[wire.Destination][]wire.Destination{},
-		subscribers: map[subscriber]*wire.ConsumerInfo{},
-		unserved:    map[wire.ConsumerID]string{},
-		virtual:     map[wire.ConsumerID][]wire.Destination{},
-		replyTopics: map[wire.Destination]bool{},
+		terms:          t,
+		name:           name,
+		from:           from,
+		serves:         serves,
+		byName:         map[wire.Destination][]*demand{},
+		parts:          map[wire.Destination][]wire.Destination{},
+		subscribers:    map[subscriber]*wire.ConsumerInfo{},
+		unserved:       map[wire.ConsumerID]string{},
+		virtual:        map[wire.ConsumerID][]wire.Destination{},
+		replyAddresses: map[wire.Destination]bool{},
 	}
 }
 

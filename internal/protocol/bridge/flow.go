@@ -305,7 +305,7 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 			o.owner = info.OwnerKey()
 		}
 		f.mu.temps[*d] = o
-		f.mu.demands.replyTopics[*d] = isTopic(*d)
+		f.mu.demands.replyAddresses[*d] = isTopic(*d) || !f.mu.demands.foreignTarget
 		delete(f.mu.deletedTemps, *d)
 		f.createMirror(d)
 	} else if _, made := f.mu.temps[*d]; made {

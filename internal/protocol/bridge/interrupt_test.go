@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/client/endpoint"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 // A cable carries the connections of one bridge, and can be unplugged.
@@ -87,6 +88,34 @@ func TestInterruptedBridgeLosesNothing(t *testing.T) {
 			target.receive(replies, "reply")
 		})
 	}
+}
+
+func TestRepliesToALostRequesterLeaveTheMirror(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, "source"), start(t, "target")
+	source.connect(target, duplex)
+	requester, err := peer.Open(target.ctx(), target.dial(), peer.Options{Login: wire.ConnectionInfo{FaultTolerant: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(requester.Close)
+	replies := &wire.Destination{Kind: wire.TypeTempQueue, Name: requester.ID().Value + ":1"}
+	for _, c := range []wire.Command{
+		&wire.DestinationInfo{ConnectionID: requester.ID(), Destination: replies},
+		&wire.ConsumerInfo{ConsumerID: requester.Consumer(1), Destination: replies, PrefetchSize: 1},
+	} {
+		if err := requester.Ask(target.ctx(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	name := destination(replies).String()
+	source.awaitConsumers(name, 1)
+	requester.Break(net.ErrClosed)
+	target.awaitConsumers(name, 0)
+	target.consume(target.client(), client.Spec{Destination: "/queue/later"})
+	source.awaitConsumers("queue://later", 1) // the bridge has read the earlier advisories
+	source.send(source.client(), "/remote-temp-queue/"+replies.Name, "reply")
+	source.await("an empty mirror", func() bool { return source.Broker.VolatileMessages() == 0 })
 }
 
 func TestBridgeHurriesOnlyToAnotherAddress(t *testing.T) {

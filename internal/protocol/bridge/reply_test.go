@@ -189,7 +189,7 @@ func TestReplyOutlivesTheConnectionOfItsBridge(t *testing.T) {
 	a, b := start(t, "a"), start(t, "b")
 	a.connect(b, duplex)
 	asking := a.client()
-	replies := a.consume(asking, client.Spec{Destination: "/temp-queue/replies"})
+	a.send(asking, "/temp-queue/replies", "0") // creates the queue, which has no consumer yet
 	var name string
 	mirrored := func() bool {
 		for _, d := range b.Broker.Destinations() {
@@ -201,17 +201,12 @@ func TestReplyOutlivesTheConnectionOfItsBridge(t *testing.T) {
 		return false
 	}
 	b.await("the mirror", mirrored)
-	b.awaitConsumers("temp-queue://"+name, 1)
-	if err := replies.Unsubscribe(a.ctx()); err != nil {
-		t.Fatal(err)
-	}
-	b.awaitConsumers("temp-queue://"+name, 0)
 	b.send(b.client(), "/remote-temp-queue/"+name, "1", "2")
 	a.network.Stop()
 	b.await("the end of the mirror", func() bool { return !mirrored() })
 	a.resetNetwork()
 	a.connect(b, duplex)
-	a.receive(a.consume(asking, client.Spec{Destination: "/temp-queue/replies"}), "1", "2")
+	a.receive(a.consume(asking, client.Spec{Destination: "/temp-queue/replies"}), "0", "1", "2")
 }
 
 // The name of a lost mirror is free at once, but only a bridge of the same user gets the replies.
