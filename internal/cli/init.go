@@ -127,7 +127,6 @@ A Spring Boot application needs spring-boot-starter-activemq, org.messaginghub:p
      %s
 They are in %s, together with the password. Start the application with:
      java %s %s -jar application.jar
-If it has listeners, also add the bean that keeps them out of the pool: see "Spring Boot" in docs/clients.md.
 Other clients use the same hosts and the same login, and trust %s.
 
 Keep %s safe, and off the nodes. The certificate expires on %s, and quorate renew needs that key.

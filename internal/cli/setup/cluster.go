@@ -107,13 +107,22 @@ func (c *Cluster) ConsoleURLs() []string {
 }
 
 // javaTimeouts make ActiveMQ's Java client leave a silent node while it connects. Only soTimeout ends a TLS handshake.
-// It must exceed the six seconds of the inactivity check. Clients before 6.3.2 take a read timeout for a sign of life,
+// It must exceed the six seconds of the inactivity check, because older clients take a read timeout for a sign of life,
 // and all clients drop the part of a frame that they have read before it.
-const javaTimeouts = "nested.connectionTimeout=2000&nested.soTimeout=7000&nested.wireFormat.maxInactivityDurationInitalDelay=2000"
+const javaTimeouts = "?connectionTimeout=2000&soTimeout=7000&wireFormat.maxInactivityDurationInitalDelay=2000"
+
+// javaURL returns the URL for ActiveMQ's Java client. Each address has its own options, because with the prefix "nested."
+// the client does not recognize the node that has just failed, and may try it first. A single node needs no timeouts.
+func (c *Cluster) javaURL() string {
+	if len(c.Hosts) == 1 {
+		return c.ClientURL()
+	}
+	return "failover:(" + strings.ReplaceAll(c.addresses("ssl://", openWirePort), ",", javaTimeouts+",") + javaTimeouts + ")"
+}
 
 // SpringSettings returns the lines of SpringFile, except for the password.
 func (c *Cluster) SpringSettings() []string {
-	return []string{"spring.activemq.broker-url=" + c.ClientURL() + "?" + javaTimeouts, "spring.activemq.user=" + AppUser,
+	return []string{"spring.activemq.broker-url=" + c.javaURL(), "spring.activemq.user=" + AppUser,
 		"spring.activemq.pool.enabled=true", "spring.jms.listener.session.transacted=true"}
 }
 
