@@ -64,8 +64,36 @@ func TestLeakedConsumerIsClosed(t *testing.T) {
 			t.Fatal("the leaked consumer was not closed after 20 to 35 seconds")
 		}
 		s.mustSucceed(&wire.RemoveInfo{ObjectID: s.silent, LastDeliveredSequenceID: wire.NothingDelivered})
-		s.receive("1")
+		s.receive("nothing", "1")
 	})
+}
+
+// reuseSession commits a message of a new consumer in the session of the silent one.
+func (s *leakScene) reuseSession() {
+	s.send("other", "3")
+	s.consume("other", 2, 1)
+	s.step(3, wire.Begin)
+	s.ackAndFinish(3, wire.CommitOnePhase, s.receive("3")...)
+}
+
+func TestConsumerIsClosedAfterItsSessionIsReused(t *testing.T) {
+	for name, c := range map[string]struct {
+		version string
+		act     func(s *leakScene)
+	}{
+		"a Begin has no end":             {"6.4.1", func(s *leakScene) { s.step(2, wire.Begin) }},
+		"a rollback has skipped a close": {"6.4.1", func(s *leakScene) { s.mustSucceed(ack(wire.AckRedelivered, s.held)) }},
+		"the same with an old client":    {"5.15.3", func(s *leakScene) { s.step(2, wire.Begin); s.step(2, wire.Rollback) }},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			s := newLeakScene(t, c.version, true, "")
+			c.act(s)
+			s.commit()
+			if s.reuseSession(); !s.closedWithin(35, time.Second) {
+				t.Error("the leaked consumer was not closed")
+			}
+		})
+	}
 }
 
 func TestSlowConsumerIsNotClosed(t *testing.T) {
@@ -74,7 +102,13 @@ func TestSlowConsumerIsNotClosed(t *testing.T) {
 		firstConnection   bool
 		act               func(s *leakScene)
 	}{
-		"it works in a transaction":            {act: func(s *leakScene) { s.step(2, wire.Begin); s.commit() }},
+		"it works in a transaction":           {act: func(s *leakScene) { s.step(2, wire.Begin); s.commit() }},
+		"it works after its session's commit": {act: func(s *leakScene) { s.commit(); s.reuseSession(); s.step(4, wire.Begin) }},
+		"its session waits for a reply": {act: func(s *leakScene) {
+			s.mustSucceed(ack(wire.AckDelivered, s.held))
+			s.consume("replies", 2, 1)
+			s.commit()
+		}},
 		"it awaits a redelivery":               {act: func(s *leakScene) { s.mustSucceed(ack(wire.AckRedelivered, s.held)); s.commit() }},
 		"it awaits an unreported redelivery":   {version: "5.15.3", act: func(s *leakScene) { s.step(2, wire.Begin); s.step(2, wire.Rollback); s.commit() }},
 		"it has only rejected a duplicate":     {act: func(s *leakScene) { s.mustSucceed(duplicateAck(s.held)); s.commit() }},
