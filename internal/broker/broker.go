@@ -59,6 +59,13 @@ type ConnInfo struct {
 	// unlimited. Advisory consumers count toward the limit, but are never refused.
 	MaxConsumers, MaxProducers int
 
+	// MayOmitClientID means that the connection opens without a client id if another connection has ClientID.
+	MayOmitClientID bool
+
+	// TriesCertificate makes LogIn only check whether the client's certificate identifies a user, and return no Login.
+	// If it does not, LogIn returns an error of KindSecurity at once, and reports no failed login.
+	TriesCertificate bool
+
 	// Provisional means that the protocol may still refuse the client after Connect. It reports its
 	// decision to Conn.Info().Login.
 	Provisional bool

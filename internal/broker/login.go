@@ -39,7 +39,13 @@ func (l *Login) Decide(refused error) {
 // LogIn implements Broker.LogIn. The delay after a wrong password ends with ctx. Like Connect, it leaves Trusted and
 // AsOwner to its caller.
 func (h *Host) LogIn(ctx context.Context, info ConnInfo) (*Login, error) {
-	return h.authenticate(ctx, &info)
+	if !info.TriesCertificate {
+		return h.authenticate(ctx, &info)
+	}
+	if h.Access == nil || !h.Access().KnowsCertificate(access.Attempt{TLS: info.TLS, Remote: info.Remote, Gone: info.Gone}) {
+		return nil, &Error{Kind: KindSecurity, Detail: "the certificate identifies no user"}
+	}
+	return nil, nil
 }
 
 // Connect authenticates a client, calls open, and reports the outcome of the login. The Principal is nil if
@@ -53,6 +59,10 @@ func (h *Host) Connect(ctx context.Context, info ConnInfo, out Outlet, open func
 		info.Login = l
 	}
 	c, err := open(info, l.principal, out)
+	if info.MayOmitClientID && KindOf(err) == KindInvalidClientID {
+		info.ClientID = ""
+		c, err = open(info, l.principal, out)
+	}
 	if err != nil || !info.Provisional {
 		l.Decide(err)
 	}

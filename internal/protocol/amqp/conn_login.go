@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 const (
 	maxLoginFrame = 32 << 10 // frame size limit before login; the password may be a 16 KiB token
 	channelMax    = maxSessions - 1
+
+	// soleConnection is the capability with which a JMS client claims its client id.
+	soleConnection wire.Symbol = "sole-connection-for-container"
 )
 
 // handshake runs the protocol up to and including the Open. It reports whether the client was
@@ -84,10 +88,9 @@ func (c *connection) rejectHeader(supported, got string) error {
 
 // sasl runs the SASL exchange and authenticates the client.
 func (c *connection) sasl() error {
-	state := sslcontext.StateOf(c.conn)
-	mechanisms := []wire.Symbol{"PLAIN", "ANONYMOUS"}
-	if state != nil && len(state.PeerCertificates) > 0 {
-		mechanisms = append(mechanisms, "EXTERNAL")
+	mechanisms, err := c.mechanisms()
+	if err != nil {
+		return err
 	}
 	c.out.push(item{sasl: true, body: &wire.Mechanisms{Mechanisms: mechanisms}})
 	f, err := c.reader.Read()
@@ -100,10 +103,14 @@ func (c *connection) sasl() error {
 	}
 	switch mechanism := strings.ToUpper(string(init.Mechanism)); {
 	case mechanism == "PLAIN":
-		if c.user, c.password, ok = parsePlain(init.InitialResponse); !ok {
+		response, err := c.firstResponse(init)
+		if err != nil {
+			return err
+		}
+		if c.user, c.password, ok = parsePlain(response); !ok {
 			return c.rejectSASL(wire.SASLAuth)
 		}
-	case mechanism == "ANONYMOUS", mechanism == "EXTERNAL" && len(mechanisms) > 2:
+	case mechanism == "ANONYMOUS", mechanism == "EXTERNAL" && c.hasCertificate():
 	default:
 		return c.rejectSASL(wire.SASLSystemPerm)
 	}
@@ -116,6 +123,46 @@ func (c *connection) sasl() error {
 		return err
 	}
 	return c.rejectSASL(wire.SASLAuth)
+}
+
+// mechanisms returns the SASL mechanisms to offer. Qpid JMS prefers EXTERNAL and then withholds its user name and password,
+// so it is offered only if the certificate can log in.
+func (c *connection) mechanisms() ([]wire.Symbol, error) {
+	offer := []wire.Symbol{"PLAIN", "ANONYMOUS"}
+	if !c.hasCertificate() {
+		return offer, nil
+	}
+	info := c.connInfo()
+	info.TriesCertificate = true
+	switch _, err := c.broker.LogIn(info); {
+	case err == nil:
+		return append(offer, "EXTERNAL"), nil
+	case broker.KindOf(err) != broker.KindSecurity:
+		return nil, err
+	}
+	return offer, nil
+}
+
+func (c *connection) hasCertificate() bool {
+	state := sslcontext.StateOf(c.conn)
+	return state != nil && len(state.PeerCertificates) > 0
+}
+
+// firstResponse returns the client's initial response. If there is none, it asks for it with an empty challenge [RFC 4422 5].
+func (c *connection) firstResponse(init *wire.Init) ([]byte, error) {
+	if init.InitialResponse != nil {
+		return init.InitialResponse, nil
+	}
+	c.out.push(item{sasl: true, body: &wire.Challenge{Challenge: []byte{}}})
+	f, err := c.reader.Read()
+	if err != nil {
+		return nil, err
+	}
+	r, ok := f.Body.(*wire.Response)
+	if !ok {
+		return nil, fmt.Errorf("expected a sasl-response frame, got %T", f.Body)
+	}
+	return r.Response, nil
 }
 
 func (c *connection) rejectSASL(code uint8) error {
@@ -142,7 +189,8 @@ func (c *connection) connInfo() broker.ConnInfo {
 }
 
 // open registers the client with the broker and answers its Open. The container id becomes the
-// client id. A refused client also receives an Open, followed by a Close [AMQP 2.4.1].
+// client id. A container may have further connections [AMQP 2.1], which have no client id, unless it asks for
+// soleConnection. A refused client also receives an Open, followed by a Close [AMQP 2.4.1].
 func (c *connection) open(o *wire.Open) error {
 	product, _ := o.Properties.Get("product")
 	c.clientID, c.qpidJMS = o.ContainerID, product == "QpidJMS"
@@ -150,7 +198,9 @@ func (c *connection) open(o *wire.Open) error {
 	if c.maxFrame < wire.MinMaxFrameSize {
 		return c.rejectOpen(newError(wire.InvalidField, "max-frame-size %d is too small: the minimum is %d", c.maxFrame, wire.MinMaxFrameSize))
 	}
-	bc, err := c.broker.Connect(c.connInfo(), c)
+	info := c.connInfo()
+	info.MayOmitClientID = !slices.Contains(o.DesiredCapabilities, soleConnection)
+	bc, err := c.broker.Connect(info, c)
 	c.password = ""
 	if err != nil {
 		if mustNotReply(err) {
@@ -191,6 +241,16 @@ func (c *connection) open(o *wire.Open) error {
 		c.Beat(max(time.Duration(idle)*time.Millisecond/2, 10*time.Millisecond), wire.AppendFrame(nil, 0, nil, nil))
 	}
 	return nil
+}
+
+// checkDurable returns an error if another connection of the container has its client id, and thus its durable subscriptions.
+// That may be a dead connection, so the error is the one after which a client connects again.
+func (c *connection) checkDurable() error {
+	if c.bc.Info().ClientID == c.clientID {
+		return nil
+	}
+	return broker.Errorf(broker.KindInvalidClientID, "subscribe",
+		"container %.200q had another connection when this one opened: only its first connection can use durable and shared subscriptions", c.clientID)
 }
 
 // rejectOpen refuses a client that has sent its Open.

@@ -84,6 +84,12 @@ func (s *session) attachConsumer(a *wire.Attach) {
 		s.refuseLink(a, b, err)
 		return
 	}
+	if spec.IsDurable() {
+		if err := c.checkDurable(); err != nil {
+			c.fail(err)
+			return
+		}
+	}
 	k.dest, k.name = spec.Destination, cmp.Or(spec.DurableName, truncate(k.name, maxKeptText))
 	s.addLink(a.Handle, k)
 	c.Turns.Do(&k.line, 0, func() { k.subscribe(a, b, spec, source) })

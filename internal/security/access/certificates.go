@@ -141,6 +141,16 @@ func (g *Guard) NeedsPassword(withTLS bool) bool {
 	return !g.Open()
 }
 
+// KnowsCertificate reports whether the client's certificate alone logs it in. A login that would admit any client without
+// a password does not count, because it could take a user who has a password for a guest.
+func (g *Guard) KnowsCertificate(a Attempt) bool {
+	switch g.Login.(type) {
+	case Certified, Dual:
+		return peerCertificate(a.TLS) != nil && g.Login.Login(&a) != nil
+	}
+	return false
+}
+
 // Certificates implements the TextFileCertificateLoginModule, which maps certificate subjects to
 // users.
 type Certificates struct {
