@@ -79,7 +79,7 @@ type Conn interface {
 	// Close ends the connection from the protocol's side. It rolls back open transactions, returns
 	// unacknowledged messages to their queues, and deletes temporary destinations. Unless SignOff was
 	// called or the broker has ended the connection, it counts as lost: the message that the client was
-	// processing has one more failed delivery. Close also publishes the connection's Will, or starts its delay.
+	// processing may be poison (see queue.Loss). Close also publishes the connection's Will, or starts its delay.
 	//
 	// If a bridge or a client with ConnInfo.Resumes has not signed off, its temporary destinations and non-durable topic
 	// subscriptions keep receiving messages for Limits.Reconnect. A connection with the same ID and user takes them over

@@ -5,30 +5,31 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
-func TestOnlyALostClientCountsAFailure(t *testing.T) {
+func TestOnlyALostClientCountsAsALoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, master.Config{})
 		k.connect(k.a, "").send(nil, stored(q, "m"))
-		receive := func(after string, count uint32) *client {
-			c := k.connect(k.a, "")
+		receive := func(e *solo.Edge, after string, losses int) *client {
+			c := k.connect(e, "")
 			c.consume("q")
-			if d := c.expect("m")[0]; d.Count != count {
-				t.Errorf("the count after %s is %d, want %d", after, d.Count, count)
+			if d := c.expect("m")[0]; d.Count != 0 {
+				t.Errorf("the count after %s is %d", after, d.Count)
+			}
+			page, err := k.Broker.Browse(t.Context(), "q", master.Question{})
+			if err != nil || len(page.Messages) != 1 || page.Messages[0].Losses != losses {
+				t.Errorf("after %s, the queue has %+v, want a message with %d losses: %v", after, page.Messages, losses, err)
 			}
 			return c
 		}
-		receive("the send", 0).Conn.Close()
-		c := receive("a lost client", 1)
+		receive(k.a, "the send", 0).Conn.Close()
+		c := receive(k.a, "a lost client", 1)
 		c.SignOff()
 		c.Conn.Close()
-		receive("a sign-off", 1)
+		receive(k.a, "a sign-off", 1)
 		k.a.Detach()
-		c = k.connect(k.b, "")
-		c.consume("q")
-		if d := c.expect("m")[0]; d.Count != 1 {
-			t.Errorf("the count after a lost edge is %d, want 1", d.Count)
-		}
+		receive(k.b, "a lost edge", 1)
 	})
 }

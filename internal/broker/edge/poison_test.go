@@ -134,14 +134,19 @@ func TestOnlyThePoisonMessageOfAProcessIsDeadLettered(t *testing.T) {
 							}
 						}
 						p.consume("ActiveMQ.DLQ")
-						finished := func() bool { return a.processed() == good && len(p.got) > 0 }
+						want := good
+						finished := func() bool { return a.processed() == want && len(p.got) > 0 }
 						for crashes := 1; a.live(k, finished); crashes++ {
+							if crashes == 1 && a.processed() == good { // the poison stays until it is in the way of another message
+								p.send(nil, stored(queue("orders"), "later"))
+								want++
+							}
 							if crashes > mostCrashes {
 								t.Fatalf("the process has crashed %d times", crashes)
 							}
 						}
-						if len(a.done) != good {
-							t.Errorf("the process has consumed %v, want %d messages", a.done, good)
+						if len(a.done) != want {
+							t.Errorf("the process has consumed %v, want %d messages", a.done, want)
 						}
 						p.expect("poison")
 						if synctest.Wait(); len(p.got) > 0 {

@@ -127,7 +127,7 @@ func (b *mailbox) releaseWithheld() {
 	var all volume
 	for _, ev := range b.withheld.arrivals {
 		all = all.plus(volume{1, int64(ev.msg.Size())})
-		b.shard.volatile(b, ev.msg, ev.from, 0)
+		b.shard.volatile(b, ev.msg, ev.from, failures{})
 	}
 	b.withheld.arrivals = nil
 	b.intake.withheld.Store(false)

@@ -97,10 +97,10 @@ func TestRedeliveryKeepsOrderAndCounts(t *testing.T) {
 	if !again.Redelivered || again.Count != 1 {
 		t.Fatalf("redelivered %v, count %d", again.Redelivered, again.Count)
 	}
-	b.c.Close() // a lost connection counts against the oldest delivery
+	b.c.Close() // a lost connection is no failed delivery
 	c := r.connect("")
 	c.subscribe(broker.Spec{Destination: queueNamed("q"), Prefetch: 1})
-	for i, want := range []uint32{1, 1, 0} {
+	for i, want := range []uint32{0, 1, 0} {
 		d := c.expect(fmt.Sprint(i + 1))[0]
 		if !d.Redelivered || d.Count != want {
 			t.Fatalf("%d: redelivered %v, count %d, want %d", i+1, d.Redelivered, d.Count, want)

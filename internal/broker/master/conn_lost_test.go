@@ -13,15 +13,16 @@ func TestPoisonMessageIsDeadLetteredAlone(t *testing.T) {
 		p := r.connect("p")
 		p.sends(q, 1, 3)
 		p.sends(other, 9, 9)
-		for life := range uint32(7) {
+		for life := range 3 + 7 {
 			if life == 3 {
-				r.failover()
+				r.failover() // the search starts again
 			}
 			c := r.connect("")
 			c.subscribe(broker.Spec{Destination: q, Prefetch: 10})
-			if d := c.expect("1")[0]; d.Count != life {
-				t.Fatalf("the count is %d after %d crashes", d.Count, life)
+			if life == 3+6 {
+				ack(t, c.expect("2")[0], false)
 			}
+			c.expect("1")
 			c.subscribe(broker.Spec{Destination: other, Prefetch: 10}) // the same thread never reaches this message
 			r.quiet()
 			c.c.Close()
@@ -29,7 +30,7 @@ func TestPoisonMessageIsDeadLetteredAlone(t *testing.T) {
 		}
 		c := r.connect("healthy")
 		c.subscribe(broker.Spec{Destination: q, Prefetch: 10})
-		spared := c.expect("2", "3")
+		spared := c.expect("3")
 		c.subscribe(broker.Spec{Destination: other})
 		for _, d := range append(spared, c.expect("9")...) {
 			if d.Count != 0 || !d.Redelivered {
@@ -55,8 +56,8 @@ func TestIntendedEndCountsNothing(t *testing.T) {
 			for range 2 {
 				c := r.connect("")
 				c.subscribe(broker.Spec{Destination: q})
-				if d := c.expect("1")[0]; d.Count != 0 {
-					t.Errorf("the count is %d", d.Count)
+				if n := deliveryOf(c.expect("1")[0]).entry.Losses(); n != 0 {
+					t.Errorf("the message has %d losses", n)
 				}
 				end(r, c)
 				c.c.Close()

@@ -26,11 +26,16 @@ const (
 
 	// lossSpread is the time within which the broker expects to lose all connections of a process.
 	lossSpread = time.Second
+
+	// A suspect that gives way (see queue.Entry.GivesWay) waits for startSpread, in which the process starts its other
+	// listeners. While those are busy, it waits up to longestCourtesy.
+	startSpread     = time.Second
+	longestCourtesy = time.Minute
 )
 
 // trials holds the client addresses that take part in a search.
 type trials struct {
-	mu    sync.Mutex // also guards trialHost, trial, connSearch.began and connSearch.last
+	mu    sync.Mutex // also guards trialHost, trial and connSearch.began
 	hosts map[netip.Addr]*trialHost
 }
 
@@ -44,14 +49,16 @@ type trialHost struct {
 	last    *trial
 	busy    map[*connection]bool // connections with a consumer that receives suspects without a trial
 
-	lostAt time.Time // of the last loss, by the clock of connection.since
-	calmAt time.Time // the connections that are older than that loss get no trial until then
+	lostAt  time.Time // of the last loss, by the clock of connection.since
+	calmAt  time.Time // the connections that are older than that loss get no trial until then
+	process lostProcess
 }
 
 type trial struct {
 	source    *source
 	length    time.Duration
 	notBefore time.Time
+	patience  time.Time // until then, it lets the other consumers of the address go first
 
 	entry      *queue.Entry // the delivered suspect, or nil
 	contested  bool         // another connection of the address was busy at the delivery
@@ -63,7 +70,7 @@ type connSearch struct {
 	onTrial atomic.Bool   // see queue.Consumer.OnTrial
 	settled chan struct{} // constant once onTrial has been set
 	began   time.Time     // of its first request for a trial
-	last    *trial        // the last one that has delivered a suspect
+	achievement
 }
 
 // noteSettled makes a running trial examine the unsettled deliveries again.
@@ -109,6 +116,9 @@ func (ts *trials) ask(f *queue.Effect) {
 	}
 	l.asked.length = time.Duration(f.Entry.TrialTime()) * time.Millisecond
 	l.asked.notBefore = now.Add(time.Duration(f.N) * time.Millisecond)
+	if f.Entry.GivesWay() && l.asked.patience.IsZero() {
+		l.asked.patience = now.Add(longestCourtesy)
+	}
 	h.start()
 }
 
@@ -120,27 +130,30 @@ func (ts *trials) begin(f *queue.Effect) {
 	h, t := ts.hosts[l.sub.conn.clientAddress()], l.admitted
 	h.supersede()
 	t.entry, t.contested = f.Entry, h.contests(l.sub.conn)
-	h.last, l.trial, l.sub.conn.search.last = t, t, t
+	h.last, l.trial = t, t
 }
 
-// judge returns the losses for the oldest deliveries of a lost connection. The loss counts against cause unless the
-// connection has a message on trial. alone reports that the connection has only one unsettled delivery.
-func (ts *trials) judge(c *localConn, oldest map[*source]*delivery, cause *delivery, alone bool) map[*source]queue.Loss {
+// judge returns the losses for the oldest deliveries of a lost connection. alone reports that the connection has only one
+// unsettled delivery.
+func (ts *trials) judge(c *localConn, oldest map[*source]*delivery, alone bool) map[*source]queue.Loss {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t := c.search.last; t != nil && t.delivered(oldest[t.source]) {
-		cause = oldest[t.source]
+	losses, address := map[*source]queue.Loss{}, c.clientAddress()
+	h := ts.hosts[address]
+	process := new(lostProcess)
+	if h != nil {
+		process = &h.process
 	}
-	losses := map[*source]queue.Loss{}
+	process.add(c, oldest)
 	for l, d := range oldest {
-		loss := queue.Loss{Oldest: d.entry, Counts: d == cause}
+		loss := queue.Loss{Oldest: d.entry, Address: address, At: c.master.now()}
 		if t := l.trial; t != nil {
 			undisturbed := !t.contested && !t.superseded
 			loss.Proven, loss.Yields = alone && undisturbed && t.delivered(d), t.superseded
 		}
 		losses[l] = loss
 	}
-	if h := ts.hosts[c.clientAddress()]; h != nil && !c.search.began.IsZero() {
+	if h != nil && !c.search.began.IsZero() {
 		clear(h.busy) // each of them ends too, or belongs to another process
 		h.lostAt, h.calmAt = c.master.cfg.Now(), time.Now().Add(lossSpread)
 		h.start()
@@ -212,19 +225,32 @@ func (h *trialHost) next() (due *trial, later time.Time) {
 	}
 	h.pending = slices.DeleteFunc(h.pending, func(t *trial) bool { return t.source.closed.Load() })
 	for i, t := range h.pending {
+		start := h.startOf(t)
 		switch mayBeDead := h.calmAt.After(now) && !t.source.sub.conn.since.After(h.lostAt); {
 		case mayBeDead:
-		case !t.notBefore.After(now):
+		case !start.After(now):
 			h.pending, t.source.asked = slices.Delete(h.pending, i, i+1), nil
 			return t, time.Time{}
-		case later.IsZero() || t.notBefore.Before(later):
-			later = t.notBefore
+		case later.IsZero() || start.Before(later):
+			later = start
 		}
 	}
 	if h.running = !later.IsZero(); !h.running && len(h.busy) == 0 {
 		delete(ts.hosts, h.address)
 	}
 	return nil, later
+}
+
+// startOf returns the earliest time for a pending trial. trials.mu is held.
+func (h *trialHost) startOf(t *trial) time.Time {
+	if t.patience.IsZero() {
+		return t.notBefore
+	}
+	goesFirst := func(other *trial) bool { return other.patience.IsZero() }
+	if len(h.busy) > 0 || slices.ContainsFunc(h.pending, goesFirst) {
+		return t.patience
+	}
+	return t.patience.Add(startSpread - longestCourtesy)
 }
 
 // conduct runs one trial.

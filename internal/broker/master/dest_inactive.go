@@ -281,7 +281,7 @@ func (reg *registry) takeResent(name string) []*message.Message {
 // as its predecessor.
 func (b *mailbox) receiveResent() {
 	for _, m := range b.shard.master.registry.takeResent(b.dest.Name) {
-		b.shard.volatile(b, m, nil, 0)
+		b.shard.volatile(b, m, nil, failures{})
 	}
 }
 

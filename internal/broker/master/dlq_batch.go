@@ -282,7 +282,7 @@ func (b *dlqMove) send() outgoing {
 		s.missing = max(b.entry.Missing, 1) // the length of an unreadable body is unknown
 	}
 	if b.fromBin {
-		s.failed = b.entry.Count
+		s.failed.count = b.entry.Count
 	}
 	return s
 }
@@ -488,7 +488,7 @@ func (b *dlqMove) publish() {
 	}
 	b.count()
 	for _, box := range b.to.boxes {
-		box.enqueueVolatile(b.letter, nil, 0, 0)
+		box.enqueueVolatile(b.letter, nil, 0, failures{})
 	}
 	b.publishToTopics()
 }

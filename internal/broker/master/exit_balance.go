@@ -48,7 +48,7 @@ func (b *mailbox) enqueued(m *message.Message, bare bool) {
 }
 
 // enqueueVolatile hands a non-persistent message to the mailbox. The shard counts it.
-func (b *mailbox) enqueueVolatile(m *message.Message, from *localConn, admitted int64, failed uint32) {
+func (b *mailbox) enqueueVolatile(m *message.Message, from *localConn, admitted int64, failed failures) {
 	b.stats.accept(m, false)
 	b.shard.arrive(event{kind: evVolatile, box: b, msg: m, from: from, bytes: admitted, failed: failed})
 }

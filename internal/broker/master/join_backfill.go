@@ -138,7 +138,7 @@ func (f *backfill) attach() error {
 	// newer messages, so its copy stays in memory.
 	for _, m := range f.buffered() {
 		if f.keys.add(m) {
-			box.enqueueVolatile(box.replayed(m), nil, 0, 0)
+			box.enqueueVolatile(box.replayed(m), nil, 0, failures{})
 		}
 	}
 	reg.endBackfill(box)

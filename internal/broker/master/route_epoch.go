@@ -126,7 +126,7 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 			if m.Destination != t.dest {
 				routed = m.RoutedTo(t.dest)
 			}
-			box.enqueueVolatile(withReached(routed), from, 0, 0)
+			box.enqueueVolatile(withReached(routed), from, 0, failures{})
 		}
 	}
 	return subscribed

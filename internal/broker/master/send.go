@@ -353,7 +353,7 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				continue
 			}
 			box.enqueued(s.msg, s.missing > 0)
-			if many && s.failed == 0 && box.stats.consumers.Load() == 0 {
+			if many && s.failed == (failures{}) && box.stats.consumers.Load() == 0 {
 				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue
 			}

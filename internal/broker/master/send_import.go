@@ -27,7 +27,7 @@ func (c *localConn) SendTo(sub broker.Subscription, m *message.Message, failed u
 	if textProperty(m, message.ReachedProperty) == message.ReachedUnknown {
 		kind = unrecordedImport
 	}
-	return c.sendTo(outgoing{msg: m, only: box, kind: kind, failed: failed}, tx, done)
+	return c.sendTo(outgoing{msg: m, only: box, kind: kind, failed: failures{count: failed}}, tx, done)
 }
 
 // matchesImport reports whether the destination of m leads to the queue or durable subscription.

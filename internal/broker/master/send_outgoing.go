@@ -21,7 +21,7 @@ type outgoing struct {
 	tag       requestTag
 	note      *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
 	only      *mailbox   // if not nil, the only target; the rules do not apply
-	failed    uint32     // failed deliveries at another broker
+	failed    failures   // failed deliveries at another broker
 	kind      sendKind
 
 	defaultMode bool // the route decides whether the message is persistent; see Producer.DefaultMode

@@ -49,9 +49,9 @@ type event struct {
 	missing     int // the length of a body that is only in the store, and not in msg
 	lane        uint8
 	seq         uint64
-	arrival     uint64 // see arrivals; may be 0
-	failed      uint32 // failed deliveries of msg before it arrived
-	bytes       int64  // in-flight bytes to release after the event is handled
+	arrival     uint64   // see arrivals; may be 0
+	failed      failures // failed deliveries of msg before it arrived
+	bytes       int64    // in-flight bytes to release after the event is handled
 	consumer    *queue.Consumer
 	entries     []*queue.Entry
 	why         queue.Reason  // for evReturn
@@ -172,9 +172,7 @@ func (s *shard) handle(ev *event) {
 				e.Missing, e.Size = ev.missing, e.Size+ev.missing
 			}
 			measureStored(ev.box.policy(), e, ev.msg)
-			if ev.failed > 0 {
-				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
-				inheritLosses(e, ev.msg)
+			if ev.failed.applyTo(e); ev.failed.count > 0 {
 				s.logCount(ev.box.id, ev.box.pos(e), e.Count)
 			}
 			ev.box.preserveStartExcess(e, ev.msg)
@@ -195,7 +193,7 @@ func (s *shard) handle(ev *event) {
 			if l.accepts(ev.msg, ev.from) {
 				if !ev.audit.repeats(l, ev.msg) {
 					l.box.setSharers(len(ev.sources))
-					s.volatile(l.box, ev.msg, ev.from, 0)
+					s.volatile(l.box, ev.msg, ev.from, failures{})
 				}
 				if ev.from == nil {
 					l.abortAtOverrun()
@@ -281,7 +279,7 @@ func (s *shard) settle(x *exit) {
 }
 
 // volatile adds a non-persistent message to a mailbox. from may be nil. failed is as in event.
-func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, failed uint32) {
+func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, failed failures) {
 	if box.withheld.requests > 0 {
 		box.withhold(m, from)
 		return
@@ -303,10 +301,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn, fail
 		s.master.trace.enqueued(box, m, from)
 	}
 	e := box.entryAt(queue.Place{Lane: box.lane(m)}, m)
-	if failed > 0 {
-		e.Count, e.Redelivered, e.Inherited = failed, true, false
-		inheritLosses(e, m)
-	}
+	failed.applyTo(e)
 	s.master.taps.arrived(box, m, e.Place, false)
 	box.open().ArriveVolatile(e)
 	box.preserveStartExcess(e, m)

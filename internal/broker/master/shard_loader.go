@@ -352,9 +352,6 @@ func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *me
 		}
 	}
 	box.restoreDelay(e)
-	if e.Count > 0 {
-		inheritLosses(e, m)
-	}
 	box.restorePin(e)
 	box.restoreRejection(e)
 	return nil

@@ -84,6 +84,9 @@ func (a *ackSet) exit(how broker.Outcome, e *queue.Entry) exit {
 // settled counts the consumed messages and notifies their shards. outs begins with the outcomes of
 // the operations that remove added. settled returns the remaining outcomes.
 func (a *ackSet) settled(how broker.Outcome, outs []store.Outcome) []store.Outcome {
+	for _, d := range a.held {
+		d.sub().conn.search.noteOutcome(d, how)
+	}
 	x := a.exit(how, nil)
 	x.at = a.source.box.shard.master.now()
 	for _, e := range a.entries {

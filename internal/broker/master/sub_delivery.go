@@ -22,10 +22,11 @@ type delivery struct {
 	queueBytes int64      // the share of the message in maxQueueBytes; 0 if its queue had no such limit at the dispatch
 	kilobytes  uint32     // size of a message that stays in memory for an advisory; see cost
 
-	suspended  bool // see Suspend; only the Outlet uses it
-	exclusive  bool // the consumer was exclusive at the dispatch
-	credited   bool // the dispatch took a credit of the prefetch
-	lostBefore bool // see queue.Entry.Losses
+	suspended bool // see Suspend; only the Outlet uses it
+	exclusive bool // the consumer was exclusive at the dispatch
+	credited  bool // the dispatch took a credit of the prefetch
+	searched  bool // its queue was searching for a poison message at the dispatch
+	probed    bool // see queue.Machine.Probed
 }
 
 // newDelivery returns a delivery to the subscription with the given fields.
@@ -38,7 +39,10 @@ func (s *subscription) newDelivery(fields broker.Delivery) *delivery {
 // deliveryFor returns the delivery of an entry to the consumer. The caller sets its message and destination.
 func (l *source) deliveryFor(e *queue.Entry, now int64) *delivery {
 	d := l.sub.newDelivery(broker.Delivery{Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, Pinned: e.Pinned, At: now})
-	d.source, d.entry, d.lostBefore = l, e, e.Losses() > 0
+	d.source, d.entry = l, e
+	if m := l.box.machine; m != nil && m.Searching() {
+		d.searched, d.probed = true, m.Probed(e)
+	}
 	if e.Attempts > 0 {
 		d.RedeliveryDelay = time.Duration(l.box.policy().DelayBefore(e.Attempts)) * time.Millisecond
 	}

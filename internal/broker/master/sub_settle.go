@@ -165,6 +165,7 @@ func (s *subscription) take(op string, a *ackSet, span broker.Span, tx *transact
 			a.held = append(a.held, d)
 		} else {
 			s.countUnacked(-d.cost())
+			s.conn.search.noteOutcome(d, a.outcome)
 		}
 		if d.source != nil {
 			a.add(d)

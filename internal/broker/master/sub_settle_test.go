@@ -124,7 +124,7 @@ func TestReceivedAndRetrying(t *testing.T) {
 	b := r.connect("")
 	b.subscribe(broker.Spec{Destination: q})
 	for i, d := range b.expect("2", "3", "4") {
-		if want := []uint32{3, 0, 0}[i]; d.Count != want {
+		if want := []uint32{2, 0, 0}[i]; d.Count != want {
 			t.Errorf("%s has %d failed deliveries, want %d", bodyOf(d), d.Count, want)
 		}
 	}
@@ -160,8 +160,8 @@ func TestRollbackLeavesDeliveriesWithTheirClient(t *testing.T) {
 	settle(t, s, d[1], d[1], broker.Outcome{}, tx)
 	wantKind(t, wait(t, func(done func(error)) { s.Ack(d[1], false, nil, done) }), broker.KindInUse)
 	a.c.Close()
-	if d := b.expect("2")[0]; d.Count != 2 {
-		t.Errorf("%d failed deliveries, want one for the rollbacks and one for the lost connection", d.Count)
+	if d := b.expect("2")[0]; d.Count != 1 {
+		t.Errorf("%d failed deliveries, want one for the rollbacks and none for the lost connection", d.Count)
 	}
 }
 
@@ -518,7 +518,7 @@ func FuzzStateRecord(f *testing.F) {
 
 // Lost connections remove only the oldest message, however each connection ends and whatever the consumer held.
 func TestLostConnectionsSparePrefetchedMessages(t *testing.T) {
-	const messages, mostLosses = 10, 12
+	const messages, mostLosses = 10, 14
 	q := queueNamed("q")
 	for name, test := range map[string]struct {
 		spec      broker.Spec
@@ -563,10 +563,16 @@ func TestLostConnectionsSparePrefetchedMessages(t *testing.T) {
 				}
 			}
 			r.quiet()
+			next := 1
 			for i := 0; ; i++ {
 				o = connect()
 				s := o.subscribe(test.spec)
 				d := await(t, o.got)
+				if deliveryOf(d).probed {
+					ack(t, d, false)
+					next++
+					d = await(t, o.got)
+				}
 				if bodyOf(d) != "0" {
 					s.Close(nil)
 					o.c.Close()
@@ -593,7 +599,7 @@ func TestLostConnectionsSparePrefetchedMessages(t *testing.T) {
 			o = connect()
 			o.stuck.Store(false)
 			o.subscribe(test.spec)
-			for i := 1; i < messages; i++ {
+			for i := next; i < messages; i++ {
 				d := o.expect(fmt.Sprint(i))[0]
 				if d.Count > 0 {
 					t.Fatalf("%d has %d failed deliveries", i, d.Count)

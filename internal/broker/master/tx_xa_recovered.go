@@ -58,7 +58,7 @@ func (bs *branches) recoverSends(op string, xid store.Xid, touches []store.Touch
 			if failed > 0 { // for the copies that are not stored yet
 				m = asResent(m)
 			}
-			sends[i] = outgoing{msg: m, missing: t.BodySize, failed: failed}
+			sends[i] = outgoing{msg: m, missing: t.BodySize, failed: failures{count: failed}}
 			if t.Due != 0 {
 				sends[i].scheduled = &scheduledSend{due: t.Due}
 			} else if slices.Contains(t.Targets, volatileTarget) {

@@ -173,7 +173,7 @@ func (m *Machine) Leave(c *Consumer, reason Reason) {
 		m.activateAll()
 	}
 	if len(m.cs.all) == 0 {
-		m.gate, m.waiting = gate{}, nil
+		m.gate, m.search.waiting = gate{}, nil
 	}
 }
 

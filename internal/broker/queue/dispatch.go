@@ -4,6 +4,9 @@ package queue
 // messages if the window is running low. now is in milliseconds since 1970.
 func (m *Machine) Dispatch(now int64) {
 	m.dispatch(now)
+	for m.endFutileProbe() {
+		m.dispatch(now)
+	}
 	if m.evictUndelivered() {
 		m.dispatch(now) // a view that has relied on an evicted message must scan again
 	}
@@ -47,6 +50,9 @@ func (m *Machine) deliverReady(now int64) {
 		}
 		if !m.serve(v, c, now) {
 			m.deactivate(v)
+		}
+		if m.search.probe.delivered {
+			m.endProbe()
 		}
 	}
 }
@@ -110,11 +116,14 @@ func (m *Machine) skip(v *view) { m.setCursor(v, m.window.nextReady(m.seek(v))) 
 
 // blocked reports whether all deliveries are currently suspended.
 func (m *Machine) blocked(now int64) bool {
-	strict := m.limits.StrictOrder || m.cs.exclusive > 0
+	delayed := m.delayed - m.search.probe.overtakable()
 	closed := m.gate.closed(m, now) // the gate's timer also runs while the queue is paused
-	awaitsDelayed := m.delayed > 0 && (strict || m.delayed >= m.limits.aside())
+	awaitsDelayed := delayed > 0 && (m.strict() || delayed >= m.limits.aside())
 	return m.paused || closed || awaitsDelayed
 }
+
+// strict reports whether the order of the whole queue is promised.
+func (m *Machine) strict() bool { return m.limits.StrictOrder || m.cs.exclusive > 0 }
 
 // candidate returns the consumer to serve next and its view. Among the active views, this is the
 // consumer with the highest priority that has waited longest.
@@ -239,9 +248,12 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 	return m.parked > 0 && m.catchUp(v, searched, now)
 }
 
-// deliver delivers e to c. It returns false if another machine has taken the last credit of c's
-// pool, or if c must wait for a trial or for memory.
+// deliver delivers e to c. It returns false if the search for messages must start again: another machine has taken the
+// last credit of c's pool, c must wait for a trial or for memory, or e is involved in a probe.
 func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
+	if m.Searching() && m.setAside(e, c, now) {
+		return false
+	}
 	onTrial := e.suspect > 0 && m.needsTrial(c)
 	if onTrial && !c.admitted {
 		m.askTrial(e, c, now)
@@ -274,5 +286,5 @@ func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 		m.groupDelivered(e, c)
 	}
 	m.emit(Effect{Action: Deliver, Entry: e, Consumer: c})
-	return true
+	return !m.noteProbe(e, c)
 }

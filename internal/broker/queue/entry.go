@@ -88,7 +88,7 @@ type State uint8
 const (
 	Ready     State = iota // waiting for a consumer
 	Parked                 // skipped; waiting for the owner of its message group
-	Delayed                // waiting for its redelivery time; see Entry.Due
+	Delayed                // waiting for its redelivery time (see Entry.Due), or set aside for a probe
 	Delivered              // delivered to a consumer and not acknowledged
 	Held                   // acknowledged, dead-lettered or expired, and not yet settled
 	Gone                   // settled
@@ -127,7 +127,9 @@ type Entry struct {
 	offloaded bool // volatile, and has a copy in the source Offloaded
 	blocking  bool // unreadable when a view reached it, and not reloaded since; see view.blockAt
 	marked    bool // an application may have received it from this machine, so every renewal of the marks covers it
-	yields    bool // see Loss.Yields
+
+	aside       bool // Delayed: only for a probe
+	groupPasses bool // Delayed: the probe may belong to its group
 
 	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
 	Attempts uint32 // delayed redeliveries by the queue, excluding retries by clients
@@ -135,7 +137,6 @@ type Entry struct {
 	deferred bool   // not Delayed now, but must not be delivered before e.when
 	diverted bool   // Held: dead-lettered with the cause AfterPurge
 	suspect  uint8  // repeated losses of the consumers that held it; see Loss
-	losses   uint8  // see Losses
 	Size     int    // bytes in memory while Value is set
 	Missing  int    // size of the missing body in bytes, if Bare
 	Stored   int    // bytes in the store, which stay known without Value; for the caller's use
@@ -148,10 +149,10 @@ type Entry struct {
 	Note  string // the consumer's reason for rejecting the message; for the caller's use
 
 	consumer  *Consumer
-	view      *view  // for an island, the view that selected it
-	when      int64  // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left; Ready: see askTrial
-	retries   uint32 // the part of Count to which clients apply their own limits
-	heapIndex int32  // 1-based position in the delay heap, or 0
+	lost      *lossRecord // nil if it had no loss
+	view      *view       // for an island, the view that selected it
+	when      int64       // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left; Ready: see askTrial
+	heapIndex int32       // 1-based position in the delay heap, or 0
 }
 
 // A placed is an Entry in a list that is ordered by Place.

@@ -347,13 +347,13 @@ func (m *Machine) groupDelayed(e *Entry) {
 
 // endWait changes the state of e without a delivery. If e was parked or delayed, its group continues.
 func (m *Machine) endWait(e *Entry, s State) {
-	was := e.state
+	was, blocked := e.state, e.blocksGroup()
 	m.set(e, s)
 	if e.Group == "" || was != Parked && was != Delayed {
 		return
 	}
 	g := m.groupOf(e)
-	if was == Delayed {
+	if was == Delayed && blocked {
 		g.delayed--
 	}
 	if g.delayed > 0 {

@@ -29,6 +29,7 @@ func (m *Machine) Export(now int64, consumed func(*Entry) bool) []Carried {
 			c.Value = nil
 		}
 		switch {
+		case e.aside: // the search does not continue in the next machine
 		case e.state == Delayed && e.heapIndex == 0:
 			c.Due = now + e.when // the delay has not started yet
 		case e.state == Delayed:

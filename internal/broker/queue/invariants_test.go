@@ -130,7 +130,7 @@ func checkGroups(t testing.TB, m *Machine) {
 		if e.joined {
 			out[e.Group]++
 		}
-		if e.state == Delayed && e.Group != "" {
+		if e.state == Delayed && e.blocksGroup() {
 			delayed[e.Group]++
 		}
 	}

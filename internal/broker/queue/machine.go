@@ -18,7 +18,7 @@ type Machine struct {
 	delays    delays
 	gate      gate
 	marks     marker
-	waiting   []*Consumer // the consumers that wait for a trial; see Loss
+	search    search
 	sweeps    [2]sweep
 	tail      uint64    // last Seq that arrived; a loaded page may contain later messages
 	sub       uint64    // last Sub assigned to a volatile message
@@ -112,7 +112,10 @@ func (m *Machine) arrive(e *Entry) bool {
 		m.window.list[i].purged = false                         // a message that arrives after Purge was not purged
 		if loaded := m.window.list[i]; e.Count > loaded.Count { // the count of a migrated message is logged after the message
 			loaded.Count, loaded.Redelivered, loaded.Inherited = e.Count, true, false
-			loaded.losses, loaded.suspect = max(loaded.losses, e.losses), max(loaded.suspect, e.suspect)
+		}
+		if loaded := m.window.list[i]; e.lost != nil && loaded.lost == nil && loaded.state != Gone {
+			loaded.InheritLosses(e.Losses())
+			m.openRecord(loaded)
 		}
 		if loaded := m.window.list[i]; loaded.state.waiting() && m.oversized(e) {
 			m.dropExcess(loaded)
@@ -229,6 +232,9 @@ func (m *Machine) insertAt(i int, e *Entry) {
 	if e.view != nil {
 		e.view.entries.Add(placed{e})
 	}
+	if e.lost != nil {
+		m.openRecord(e)
+	}
 	if e.deferred {
 		m.continueDelay(e)
 		return
@@ -282,6 +288,7 @@ func (m *Machine) set(e *Entry, s State) {
 		m.resume()
 	case Delayed:
 		m.delayed--
+		e.aside, e.groupPasses = false, false
 		m.delays.drop(e)
 		m.resume()
 	case Delivered:
@@ -307,6 +314,9 @@ func (m *Machine) set(e *Entry, s State) {
 			e.view.entries.Delete(placed{e})
 		}
 		e.when = int64(m.reads.started)
+		if e.lost != nil {
+			m.closeRecord(e)
+		}
 		if e.offloaded {
 			m.erase(e)
 		}
@@ -388,6 +398,7 @@ func (m *Machine) Ack(e *Entry, c *Consumer) {
 	m.set(e, Held)
 	e.creditReturned = m.returnCredit(e)
 	m.marks.acknowledged = m.marks.acknowledged || !e.Volatile
+	m.noteAck(c)
 }
 
 // Settle records that e has left the queue permanently.
@@ -451,7 +462,7 @@ func (m *Machine) purge(affected func(*Entry) bool) (volatile int) {
 			}
 			continue
 		}
-		group := e.state == Delayed && e.Group != ""
+		group := e.state == Delayed && e.blocksGroup()
 		m.set(e, Gone)
 		e.Value = nil
 		if group {

@@ -50,7 +50,7 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	poison := reason != Unread && m.countLoss(e, c)
 	switch {
 	case poison && m.limits.MaxRedeliveries >= 0:
-		e.Count++
+		e.Count += uint32(e.Losses())
 		m.deadLetter(e, Exhausted)
 		return
 	case poison, reason == Failed:
@@ -70,7 +70,7 @@ func (m *Machine) fail(e *Entry) {
 		// The queue counts its own redelivery attempts. As in ActiveMQ, the delivery count is
 		// reset to that number, which discards the client's local retries.
 		e.Attempts++
-		e.Count, e.retries = e.Attempts, 0
+		e.Count = e.Attempts
 	}
 	if m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
 		m.deadLetter(e, Exhausted)
@@ -89,7 +89,6 @@ func (m *Machine) fail(e *Entry) {
 // countRetry counts a failure to which the client applies its own limit.
 func (m *Machine) countRetry(e *Entry) {
 	e.Count++
-	e.retries++
 	m.recordCount(e)
 }
 

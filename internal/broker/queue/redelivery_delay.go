@@ -85,7 +85,7 @@ func (m *Machine) continueDelay(e *Entry) {
 }
 
 func (m *Machine) setDelayed(e *Entry) {
-	if e.Group != "" {
+	if e.blocksGroup() {
 		m.groupDelayed(e)
 	}
 	m.set(e, Delayed)

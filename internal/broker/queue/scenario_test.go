@@ -117,8 +117,10 @@ func (s *scenario) run(t *testing.T, out *strings.Builder, line string) {
 		s.consumer(first, a)
 	case "lose": // the consumer, and its oldest delivery
 		c := s.consumers[first]
-		s.m.Lose(c, Loss{Oldest: s.entries[words[2]], Proven: a.has("proven"), Counts: !a.has("bystander"), Yields: a.has("yields")})
+		s.m.Lose(c, Loss{Oldest: s.entries[words[2]], At: s.now, Proven: a.has("proven"), Yields: a.has("yields")})
 		s.m.Leave(c, Seen)
+	case "witness": // has processed a message that is dispatched now
+		s.m.Testify(Witness{Foreign: a.has("foreign")}, s.now)
 	case "trial": // pauses the consumer's connection, and admits the consumer
 		s.consumers[first].OnTrial.Store(true)
 		s.m.Admit(s.consumers[first], true)

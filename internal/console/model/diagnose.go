@@ -120,10 +120,10 @@ func (q *diagnosis) checkBlockedProducers() {
 	}
 }
 
-// checkPoison reports a message whose consumers have repeatedly lost their connections. A change of master
-// keeps only the number of failures, so a message that has failed repeatedly without a delay counts too.
+// checkPoison reports a message whose consumers have repeatedly lost their connections. A message that has failed
+// repeatedly without a delay counts too.
 func (q *diagnosis) checkPoison(sample []master.Seen) {
-	i := slices.IndexFunc(sample, func(s master.Seen) bool { return s.Count > 0 && s.Losses > 1 })
+	i := slices.IndexFunc(sample, func(s master.Seen) bool { return s.Losses > 1 })
 	how := "its consumers keep losing their connections"
 	if i < 0 {
 		i = slices.IndexFunc(sample, func(s master.Seen) bool { return s.Count > 1 && s.Due.IsZero() })
@@ -137,7 +137,7 @@ func (q *diagnosis) checkPoison(sample []master.Seen) {
 		remedy += fmt.Sprintf(", or wait until it exceeds the limit of %d redeliveries", limit)
 	}
 	id := sample[i].Message.JMSMessageID()
-	q.addReason("poison", remedy, []string{"message " + id}, "message %s has had %d failed deliveries, and %s", id, sample[i].Count, how)
+	q.addReason("poison", remedy, []string{"message " + id}, "message %s has had %d failed deliveries, and %s", id, sample[i].Count+sample[i].Losses, how)
 }
 
 // checkDispatch reports conditions that stop all deliveries: a pause, or too few consumers.

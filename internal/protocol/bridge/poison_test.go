@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/internal/broker/policy"
 )
 
-// A victim is the Outlet of a consumer that dies of its first message.
+// A victim is the Outlet of a consumer that dies of a poison message.
 type victim chan *broker.Delivery
 
 func (v victim) Deliver(d *broker.Delivery) { d.Written(); v <- d }
 func (victim) Close(error)                  {}
 
-// crash loses a connection while it holds the next message of a queue, and returns that delivery.
+// crash acknowledges the messages of a queue until the poison arrives, and then loses its connection. It returns that delivery.
 func (s *testBroker) crash(name string) *broker.Delivery {
 	s.t.Helper()
 	got := make(victim, 1)
@@ -29,16 +29,34 @@ func (s *testBroker) crash(name string) *broker.Delivery {
 	if _, err := c.Subscribe(broker.Spec{Destination: queue(name), Prefetch: 1}); err != nil {
 		s.t.Fatal(err)
 	}
-	select {
-	case d := <-got:
-		return d
-	case <-s.ctx().Done():
-		s.t.Fatalf("no message has reached %s", s.name)
-		return nil
+	for {
+		select {
+		case d := <-got:
+			if string(d.Message.Body) == "poison" {
+				return d
+			}
+			d.Sub.Ack(d, false, nil, nil)
+		case <-s.ctx().Done():
+			s.t.Fatalf("no message has reached %s", s.name)
+		}
 	}
 }
 
-func TestPoisonMessageKeepsItsCountAcrossABridge(t *testing.T) {
+// fetch draws the only message of a queue across the bridge without a delivery.
+func (s *testBroker) fetch(name string) {
+	s.t.Helper()
+	c, err := s.Broker.Connect(broker.ConnInfo{}, make(victim))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(c.Close)
+	if _, err := c.Subscribe(broker.Spec{Destination: queue(name), Pull: true}); err != nil {
+		s.t.Fatal(err)
+	}
+	s.awaitDepth("queue://"+name, 1)
+}
+
+func TestPoisonMessageKeepsItsLossesAcrossABridge(t *testing.T) {
 	t.Parallel()
 	for _, persistent := range []bool{true, false} {
 		t.Run(fmt.Sprint("persistent=", persistent), func(t *testing.T) {
@@ -58,8 +76,17 @@ func TestPoisonMessageKeepsItsCountAcrossABridge(t *testing.T) {
 				t.Fatal(err)
 			}
 			for crashes := range uint32(limit + 1) {
-				d := sides[crashes%2].crash("q")
-				if d.Count != crashes || strings.Contains(fmt.Sprint(d.Message.Properties), "quorate-lost") {
+				side := sides[crashes%2]
+				if crashes == limit { // the message has crossed the bridge, and now blocks another one
+					side.awaitDepth("queue://q", 0)
+					side.fetch("q")
+					if err := side.client().Send(side.ctx(), &client.Message{Destination: "/queue/q", Persistent: persistent}); err != nil {
+						t.Fatal(err)
+					}
+					side.awaitDepth("queue://q", 2)
+				}
+				d := side.crash("q")
+				if d.Count != 0 || strings.Contains(fmt.Sprint(d.Message.Properties), "quorate-lost") {
 					t.Fatalf("after %d crashes, the count is %d and the properties are %v", crashes, d.Count, d.Message.Properties)
 				}
 			}
