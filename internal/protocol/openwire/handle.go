@@ -69,6 +69,7 @@ func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 		c.branchEnds.sessions.Add(1)
 		c.answer(r, nil) // sessions need no registration, because the IDs of producers and consumers name their session
 	case *wire.ConsumerInfo:
+		c.noteNewConsumer(d)
 		c.answer(r, c.subscribe(l, d))
 	case *wire.ConsumerControl:
 		c.answer(r, c.control(d))

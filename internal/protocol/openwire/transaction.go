@@ -38,7 +38,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		return
 	}
 	replayed := c.xaReplay.hasLocal(id)
-	lostAcks, interrupted := c.mayHaveLostAcks(l, id), c.takeInterrupted(id)
+	lostAcks, interrupted := c.mayHaveLostAcks(l, id), c.takeInterrupted(l, id)
 	worked := l.txs[*id] != nil
 	if !c.takeEmpty(id) && !worked && info.Step == wire.CommitOnePhase { // no rollback error, because it may have committed
 		c.answer(r, invalid("transaction %d has not been started on this connection, or has already ended", id.Value))
@@ -51,7 +51,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	}
 	delete(l.txs, *id)
 	if info.Step == wire.Rollback {
-		answered, answer := c.expectReports(l, id, worked, replayed), c.callback(r)
+		answered, answer := c.openRollback(l, id, worked, replayed), c.callback(r)
 		tx.Rollback(func(err error) {
 			answered()
 			answer(err)

@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -9,23 +10,30 @@ import (
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
-// rollbackGrace is the time after the answer to a rollback in which the client may still be finishing it.
-const rollbackGrace = time.Second
+const (
+	rollbackGrace  = time.Second      // time after a rollback in which its thread may still be working on the session
+	recoveryPeriod = 10 * time.Second // time after a reconnect in which a listener container recovers from failed commits
+	interruptWait  = 10 * time.Second // time for the consumer of an interrupted rollback to show that it is still read
+)
 
 // openRollbacks detects a Java session that sends while another thread is rolling it back. Spring closes its shared
 // connection when one listener's commit fails, and pooled-jms then rolls back the sessions of all other listeners. A
 // listener that sends at that moment begins a new transaction, which lacks the acknowledgement of its message. The
 // listener commits that transaction, or the next user of the pooled session does.
 //
-// The client finishes a rollback by reporting the consumer's messages, or by closing the consumer. A new transaction
-// makes it skip both. A send before either of them therefore shows a second thread, and its transaction commits only if
-// that consumer acknowledges in it. The broker expects such an end in two cases:
+// A transaction that sends during an open rollback therefore commits only if one of the session's earlier consumers
+// acknowledges in it. A rollback is open in these cases:
 //
-//   - The consumer has acknowledged in the rolled-back transaction, and its client reports every rollback.
+//   - A consumer has acknowledged in the rolled-back transaction, and its client reports every rollback. The rollback is
+//     open until that report, which a single thread sends before anything else.
 //   - A restored consumer has acknowledged nothing yet, and may have received a message in that transaction. The client
-//     omits that acknowledgement, and may have nothing to report, so this case ends after rollbackGrace.
+//     may have nothing to report, so the rollback is open for at most rollbackGrace.
+//   - A client with several sessions is within recoveryPeriod. The pool lets the listener go on for a moment after the
+//     report and the close of its consumer, so these leave the rollback open for rollbackGrace, unless the session gets a new consumer.
 //
-// The skipped close also leaks the consumer, so the broker closes it if it stays silent for muteWait after that transaction.
+// The last two cases also fail a transaction that only sends, directly after the application's own rollback.
+//
+// The new transaction makes the client skip the close of the consumer. The broker closes it if it stays silent for interruptWait.
 type openRollbacks struct {
 	count atomic.Int32 // len(all)
 
@@ -33,12 +41,26 @@ type openRollbacks struct {
 	all map[*consumer]*openRollback
 }
 
-// An openRollback is a rollback that a consumer has yet to finish.
+// An openRollback is the rollback of one consumer's messages.
 type openRollback struct {
-	expires time.Time // zero while the broker expects the end without a limit
-	sent    bool      // the session has sent a message meanwhile
-	tx      int64     // the number of that message's transaction
-	answers int64     // ackState.answers at that send
+	recovering bool      // it began within recoveryPeriod
+	newest     int64     // the number of the session's newest consumer at that time
+	expires    time.Time // zero while the broker waits for a report, or has not answered
+
+	sent    bool  // the session has sent a message meanwhile
+	tx      int64 // the number of that message's transaction
+	answers int64 // ackState.answers at that send
+}
+
+// hasLapsed reports whether the rollback of k has ended without a send.
+func (r *openRollback) hasLapsed(k *consumer) bool {
+	switch {
+	case r.sent:
+		return false
+	case r.expires.IsZero():
+		return k.closed.Load()
+	}
+	return time.Now().After(r.expires) || k.closed.Load() && !r.recovering
 }
 
 // update calls change with mu held.
@@ -48,32 +70,23 @@ func (s *openRollbacks) update(change func(all map[*consumer]*openRollback)) {
 	if s.all == nil {
 		s.all = make(map[*consumer]*openRollback)
 	}
+	maps.DeleteFunc(s.all, func(k *consumer, r *openRollback) bool { return r.hasLapsed(k) })
 	change(s.all)
 	s.count.Store(int32(len(s.all)))
 }
 
-// noteLocalAck records a consumer's acknowledgement. A mere report of received or expired messages finishes nothing.
-func (k *consumer) noteLocalAck(a *wire.MessageAck) {
-	if a.AckType == wire.AckDelivered || a.AckType == wire.AckExpired || rejectsDuplicate(a) {
-		return
-	}
-	k.acks.answers.Add(1)
-	id, local := a.TransactionID.(*wire.LocalTransactionID)
-	if local && a.AckType == wire.AckStandard {
-		k.acks.rangeIn.Store(id.Value)
-	}
-	if s := &k.c.rollbacks; s.count.Load() > 0 {
+// inSession calls visit for the open rollbacks of a session, and ends those for which it returns true.
+func (s *openRollbacks) inSession(session int64, visit func(*consumer, *openRollback) (ends bool)) {
+	if s.count.Load() > 0 {
 		s.update(func(all map[*consumer]*openRollback) {
-			if r := all[k]; r != nil && (!r.sent || local && id.Value == r.tx) {
-				delete(all, k)
-			}
+			maps.DeleteFunc(all, func(k *consumer, r *openRollback) bool { return k.id.SessionID == session && visit(k, r) })
 		})
 	}
 }
 
-// expectReports records the consumers that must finish the rollback of a local transaction. It returns a function to
-// call with the answer.
-func (c *connection) expectReports(l *sessionQueue, id *wire.LocalTransactionID, worked, replayed bool) (answered func()) {
+// openRollback records the consumers that may have received messages in a local transaction that the client rolls back.
+// It returns a function to call with the answer.
+func (c *connection) openRollback(l *sessionQueue, id *wire.LocalTransactionID, worked, replayed bool) (answered func()) {
 	if !c.out.outgoing.java || !worked && !c.reconnected {
 		return func() {}
 	}
@@ -81,24 +94,28 @@ func (c *connection) expectReports(l *sessionQueue, id *wire.LocalTransactionID,
 	if worked {
 		session = &wire.SessionID{ConnectionID: c.id.Value, Value: l.number}
 	}
+	consumers, newest := slices.DeleteFunc(c.consumersOf(session), (*consumer).pooled), map[int64]int64{}
+	for _, k := range consumers {
+		newest[k.id.SessionID] = max(newest[k.id.SessionID], k.id.Value)
+	}
+	recovering := c.branchEnds.sessions.Load() > 1 && c.xaReplay.startedWithin(recoveryPeriod)
 	mayHaveReceived := func(k *consumer) bool { return replayed || !worked || k.holdsDeliveries() }
-	var uncertain []*openRollback
-	consumers := slices.DeleteFunc(c.consumersOf(session), (*consumer).pooled)
+	var limited []*openRollback
 	c.rollbacks.update(func(all map[*consumer]*openRollback) {
 		for _, k := range consumers {
-			switch {
+			r := &openRollback{recovering: recovering, newest: newest[k.id.SessionID]}
+			switch acked := id.Value != 0 && k.acks.rangeIn.Load() == id.Value; {
 			case all[k] != nil && (all[k].sent || all[k].expires.IsZero()):
-			case c.branchEnds.clientReports && id.Value != 0 && k.acks.rangeIn.Load() == id.Value:
-				all[k] = new(openRollback)
-			case k.isRestoredAndSilent() && mayHaveReceived(k):
-				all[k] = new(openRollback)
-				uncertain = append(uncertain, all[k])
+			case acked && c.branchEnds.clientReports:
+				all[k] = r
+			case acked && recovering, k.isRestoredAndSilent() && mayHaveReceived(k):
+				all[k], limited = r, append(limited, r)
 			}
 		}
 	})
 	return func() {
 		c.rollbacks.update(func(map[*consumer]*openRollback) {
-			for _, r := range uncertain {
+			for _, r := range limited {
 				r.expires = time.Now().Add(rollbackGrace)
 			}
 		})
@@ -109,42 +126,59 @@ func (k *consumer) isRestoredAndSilent() bool {
 	return k.acks.mode.Load() == modeUnknown && k.c.xaReplay.hasReceiver(&k.id)
 }
 
-// noteLocalSend records a send that precedes the end of its session's rollback.
-func (c *connection) noteLocalSend(m *wire.Message) {
-	id, local := m.TransactionID.(*wire.LocalTransactionID)
-	if !local || m.ProducerID == nil || c.rollbacks.count.Load() == 0 {
+// noteLocalAck records an acknowledgement, unless the client sends that kind without the application's decision.
+func (k *consumer) noteLocalAck(a *wire.MessageAck) {
+	if a.AckType == wire.AckDelivered || a.AckType == wire.AckExpired || rejectsDuplicate(a) {
 		return
 	}
-	c.rollbacks.update(func(all map[*consumer]*openRollback) {
-		for k, r := range all {
-			expired := !r.expires.IsZero() && time.Now().After(r.expires)
-			switch {
-			case r.sent:
-			case expired || k.closed.Load():
-				delete(all, k)
-			case k.id.SessionID == m.ProducerID.SessionID:
-				r.sent, r.tx, r.answers = true, id.Value, k.acks.answers.Load()
-			}
+	k.acks.answers.Add(1)
+	id, local := a.TransactionID.(*wire.LocalTransactionID)
+	if local && a.AckType == wire.AckStandard {
+		k.acks.rangeIn.Store(id.Value)
+	}
+	isReport := a.AckType == wire.AckRedelivered || a.AckType == wire.AckPoison
+	k.c.rollbacks.inSession(k.id.SessionID, func(owner *consumer, r *openRollback) bool {
+		switch {
+		case r.sent:
+			return local && id.Value == r.tx && k.id.Value <= r.newest
+		case isReport && r.recovering && owner == k:
+			r.expires = time.Now().Add(rollbackGrace)
+			return false
 		}
+		return owner == k || !isReport
 	})
 }
 
-// takeInterrupted reports whether a transaction that is ending has a send from the middle of a rollback.
-func (c *connection) takeInterrupted(id *wire.LocalTransactionID) (interrupted bool) {
-	if c.rollbacks.count.Load() == 0 {
-		return false
+// noteNewConsumer records that a pooled session has a new user, or that its only thread has finished the rollback.
+func (c *connection) noteNewConsumer(info *wire.ConsumerInfo) {
+	if info.ConsumerID != nil {
+		c.rollbacks.inSession(info.ConsumerID.SessionID, func(_ *consumer, r *openRollback) bool { return !r.sent })
 	}
-	c.rollbacks.update(func(all map[*consumer]*openRollback) {
-		for k, r := range all {
-			sentHere := r.sent && r.tx == id.Value
-			if sentHere || !r.sent && k.closed.Load() {
-				delete(all, k)
-			}
-			if sentHere {
-				interrupted = true
-				time.AfterFunc(muteWait, func() { k.closeIfLeaked(r.answers) })
-			}
+}
+
+// noteLocalSend records a send during an open rollback of its session.
+func (c *connection) noteLocalSend(m *wire.Message) {
+	id, local := m.TransactionID.(*wire.LocalTransactionID)
+	if !local || m.ProducerID == nil {
+		return
+	}
+	c.rollbacks.inSession(m.ProducerID.SessionID, func(k *consumer, r *openRollback) bool {
+		if !r.sent {
+			r.sent, r.tx, r.answers = true, id.Value, k.acks.answers.Load()
 		}
+		return false
+	})
+}
+
+// takeInterrupted reports whether a transaction that is ending has a send from an open rollback.
+func (c *connection) takeInterrupted(l *sessionQueue, id *wire.LocalTransactionID) (interrupted bool) {
+	c.rollbacks.inSession(l.number, func(k *consumer, r *openRollback) bool {
+		if !r.sent || r.tx != id.Value {
+			return false
+		}
+		interrupted = true
+		time.AfterFunc(interruptWait, func() { k.closeIfLeaked(r.answers) })
+		return true
 	})
 	return interrupted
 }

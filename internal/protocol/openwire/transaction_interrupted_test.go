@@ -63,7 +63,7 @@ func TestSendDuringARollback(t *testing.T) {
 			if p.beginWithSend(3, c.session); !p.commits(3) {
 				t.Error("the following transaction has failed")
 			}
-			time.Sleep(2 * muteWait)
+			time.Sleep(2 * interruptWait)
 			if _, closes := p.request(&wire.SessionInfo{}).(*wire.ConsumerControl); closes != c.leaks {
 				t.Errorf("the consumer is closed: %v, want %v", closes, c.leaks)
 			}
@@ -99,6 +99,44 @@ func TestSendDuringARollbackAfterAReconnect(t *testing.T) {
 			}
 			if got := p.commits(2); got != c.commits {
 				t.Errorf("the send is committed: %v, want %v", got, c.commits)
+			}
+		})
+	}
+}
+
+// While Spring recovers from a failover, a listener can still send and commit after the pool's complete rollback.
+func TestSendAfterARollbackDuringRecovery(t *testing.T) {
+	for name, c := range map[string]struct {
+		sessions         int
+		before, between  time.Duration // the rollback and the send
+		newUser, commits bool
+	}{
+		"at once":          {sessions: 2},
+		"a single session": {sessions: 1, commits: true},
+		"a later rollback": {sessions: 2, before: recoveryPeriod, commits: true},
+		"a later send":     {sessions: 2, between: 2 * rollbackGrace, commits: true},
+		"a new listener":   {sessions: 2, newUser: true, commits: true},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			_, address := serve(t, master.Config{}, Options{})
+			options := javaOptions
+			options.ProviderVersion = "6.3.3"
+			p := loginWith(t, address, "c", options, failover(true))
+			for range c.sessions {
+				p.mustSucceed(&wire.SessionInfo{})
+			}
+			p.send("q", "1")
+			id := p.consume("q", 1, 1)
+			order := p.receive("1")[0]
+			time.Sleep(c.before)
+			p.ackAndFinish(1, wire.Rollback, order)
+			p.mustSucceed(ack(wire.AckRedelivered, order))
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: id})
+			if time.Sleep(c.between); c.newUser {
+				p.consume("other", 2, 1)
+			}
+			if p.beginWithSend(2, 1); p.commits(2) != c.commits {
+				t.Errorf("the send is committed: %v, want %v", !c.commits, c.commits)
 			}
 		})
 	}

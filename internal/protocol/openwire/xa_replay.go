@@ -103,6 +103,13 @@ func (s *xaReplay) start() {
 	s.resendEnd, s.begun = s.stallEnd, map[wire.XATransactionID]bool{}
 }
 
+// startedWithin reports whether the client has reconnected within the last d.
+func (s *xaReplay) startedWithin(d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Now().Before(s.resendEnd.Add(d - stallLimit))
+}
+
 // noteStep reports whether a one-phase commit may have taken effect on an earlier connection. The store has no record of
 // that. The Java client resends such a commit only if another connection has begun the branch.
 func (s *xaReplay) noteStep(id *wire.XATransactionID, step wire.TransactionStep) (mayBeResent bool) {
