@@ -3,15 +3,18 @@ package disturb
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 )
 
 const (
 	pauseTime  = 8 * time.Second
 	freezeTime = 15 * time.Second // until a watchdog kills the frozen broker
-	crashes    = 12               // more than any default limit of redeliveries
 	backlog    = 10               // messages that wait during the crashes
 )
+
+// crashes says how often a program is killed. Each number exceeds the default limits of redeliveries, and a JVM starts slowly.
+var crashes = map[programKind]int{python: 25, plainJava: 15, springBoot: 10}
 
 // A disturbance is a block of rows in the table. Its function fails the test if it had no effect.
 type disturbance struct {
@@ -79,7 +82,7 @@ func (s *scene) checkStalled(began time.Time) {
 		if !a.fed() {
 			continue
 		}
-		if len(s.ledger.since(began, a.name, sent)) == 0 {
+		if !s.ledger.happened(began, a.name, sent) {
 			s.t.Errorf("the broker has confirmed no message for %s during the stall", a.name)
 		}
 		if n := s.ledger.arrivals(a.name, began); n > 0 {
@@ -121,21 +124,27 @@ func (s *scene) crashRepeatedly() {
 	s.settle(patience)
 	s.killPrograms()
 	s.startFeeding(backlog)()
-	first := time.Now()
-	for range crashes {
-		began := time.Now()
-		s.startPrograms("DATABASE_DOWN=1")
-		s.awaitAll(2*time.Second, func(a application) bool {
-			return a.role == subscriber || len(s.ledger.since(began, a.name, hangs)) > 0
-		})
-		s.killPrograms()
+	for _, p := range s.programs {
+		s.crash(p)
 	}
-	for _, a := range s.apps {
-		if a.role != subscriber && len(s.ledger.since(first, a.name, hangs)) == 0 {
-			s.t.Errorf("%s has never crashed with a message", a.name)
-		}
-	}
-	s.startPrograms()
+	s.start(nil, s.programs...)
 	s.period.pausesFrom = time.Now()
 	s.startFeeding(math.MaxInt)
+}
+
+func (s *scene) crash(p *program) {
+	// waiting returns the index of an application that has met no message since a time. An ordinary subscription has no backlog.
+	waiting := func(since time.Time) int {
+		return slices.IndexFunc(p.apps, func(a application) bool { return a.role != subscriber && !s.ledger.happened(since, a.name, hangs) })
+	}
+	first := time.Now()
+	for range crashes[p.apps[0].program] {
+		began := time.Now()
+		s.start([]string{"DATABASE_DOWN=1"}, p)
+		within(s.ctx, 2*time.Second, func() bool { return waiting(began) < 0 }) // the backlog may have become dead letters
+		must(s.t, p.Kill())
+	}
+	if i := waiting(first); i >= 0 {
+		s.t.Errorf("%s has never crashed with a message", p.apps[i].name)
+	}
 }

@@ -97,6 +97,10 @@ func (l *ledger) since(from time.Time, app string, e event) (values []string) {
 	return values
 }
 
+func (l *ledger) happened(from time.Time, app string, e event) bool {
+	return len(l.since(from, app, e)) > 0
+}
+
 // A fate sums up the events of one message.
 type fate struct {
 	appeared, arrived time.Time

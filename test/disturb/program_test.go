@@ -41,21 +41,27 @@ func (a application) client(version string) string {
 	}
 }
 
+// A program is a process with its applications.
+type program struct {
+	*proc.Node
+	apps []application
+}
+
 // newPrograms returns the processes that run the applications, not yet started. They report to the ledger.
-func newPrograms(t *testing.T, apps []application, version string, url func(application) string, l *ledger) []*proc.Node {
-	var programs []*proc.Node
-	byName := map[string]*proc.Node{}
+func newPrograms(t *testing.T, apps []application, version string, url func(application) string, l *ledger) []*program {
+	var programs []*program
+	byName := map[string]*program{}
 	for _, a := range apps {
 		name, argv := a.command(t, version)
 		p := byName[name]
 		if p == nil {
 			// The transaction managers write their logs into the working directory.
-			p = &proc.Node{Name: name, Prefix: []string{"env", "-C", t.TempDir()}, Binary: argv[0], Args: argv[1:], Log: logTo(t, name, l.report)}
+			p = &program{Node: &proc.Node{Name: name, Prefix: []string{"env", "-C", t.TempDir()}, Binary: argv[0], Args: argv[1:], Log: logTo(t, name, l.report)}}
 			p.Fell = func(err error) { t.Errorf("%s has exited: %v\n%s", name, err, p.Log.Tail(20)) }
-			killAtEnd(t, p)
+			killAtEnd(t, p.Node)
 			byName[name], programs = p, append(programs, p)
 		}
-		p.Args = append(p.Args, a.name, url(a))
+		p.apps, p.Args = append(p.apps, a), append(p.Args, a.name, url(a))
 	}
 	return programs
 }

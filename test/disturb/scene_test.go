@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
-	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/proxy"
 )
 
@@ -27,7 +26,7 @@ type scene struct {
 	far         *system // the other end of the bridge, or nil
 	proxies     []*proxy.Proxy
 	apps        []application
-	programs    []*proc.Node
+	programs    []*program
 	ledger      *ledger
 	counterpart *counterpart
 	period      period
@@ -63,7 +62,7 @@ func newScene(t *testing.T, p product, set setting) *scene {
 		return a.url(near)
 	}, s.ledger)
 	s.startCollecting()
-	s.startPrograms()
+	s.start(nil, s.programs...)
 	s.startFeeding(math.MaxInt)
 	if idle := s.awaitTraffic(startLimit); len(idle) > 0 {
 		t.Fatalf("%v had no traffic before the disturbance", idle)
@@ -112,18 +111,21 @@ func (s *scene) startFeeding(count int) (wait func()) {
 	return work.Wait
 }
 
-// startPrograms starts the applications with further environment variables, and waits until they have subscribed.
-func (s *scene) startPrograms(env ...string) {
+// start starts programs with further environment variables, and waits until their applications have subscribed.
+func (s *scene) start(env []string, programs ...*program) {
 	began := time.Now()
-	for _, p := range s.programs {
+	for _, p := range programs {
 		p.Env = env
 		must(s.t, p.Start())
 	}
-	for _, a := range s.apps {
-		require(s.ctx, s.t, a.name+" has started", func() bool {
-			s.checkAlive(a)
-			return len(s.ledger.since(began, a.name, ready)) > 0
-		})
+	for _, p := range programs {
+		for _, a := range p.apps {
+			require(s.ctx, s.t, a.name+" has started", func() bool {
+				s.checkAlive(a)
+				// The messages of an MQTT session can arrive before the answer to its subscription.
+				return s.ledger.happened(began, a.name, ready) || s.ledger.happened(began, a.name, hangs)
+			})
+		}
 	}
 }
 

@@ -1,3 +1,5 @@
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
 import javax.jms.Connection;
 import javax.jms.ConnectionFactory;
 import javax.jms.Destination;
@@ -17,6 +19,7 @@ final class Client {
     private final Application app;
     private final String role;
     private boolean connected;
+    private BlockingQueue<JMSException> failures; // of the current connection
 
     Client(Application app) {
         this.app = app;
@@ -49,6 +52,8 @@ final class Client {
         if (role.equals("durable")) {
             connection.setClientID(name);
         }
+        failures = new LinkedBlockingQueue<>();
+        connection.setExceptionListener(failures::add);
         connection.start();
         Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
         switch (role) {
@@ -66,12 +71,17 @@ final class Client {
         app.say("ready", "");
     }
 
+    /** Processes messages until the connection fails. The session acknowledges each one when the listener has returned. */
     private void receive(MessageConsumer consumer) throws JMSException, InterruptedException {
+        consumer.setMessageListener(message -> {
+            try {
+                app.say("got", app.process(message));
+            } catch (JMSException | InterruptedException e) {
+                app.say("failed", e);
+            }
+        });
         ready();
-        for (Message message = consumer.receive(); message != null; message = consumer.receive()) {
-            app.say("got", app.process(message));
-        }
-        throw new JMSException("the consumer was closed");
+        throw failures.take();
     }
 
     private Destination listenForReplies(Connection connection) throws JMSException {
