@@ -3,6 +3,8 @@ package master
 import (
 	"context"
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -18,9 +20,30 @@ func (ms *master) note(b *store.Batch, by *trace.Label, n store.Note) int64 {
 	if n.At == 0 {
 		n.At = ms.now()
 	}
-	n.Actor = by.Actor()
+	n.At, n.Actor = ms.noted.advance(n.At), by.Actor()
 	b.Note(n)
 	return n.At
+}
+
+// maxStandstill is how long the time of the history may stand still for a clock that was set back. It covers a wrong time
+// zone. After a longer step, the earlier time was more likely the wrong one.
+const maxStandstill = 24 * time.Hour
+
+// A historyTime keeps the times in the history from running backwards, also across a change of master. A replay
+// from a given time would otherwise miss later messages.
+type historyTime struct{ last atomic.Int64 }
+
+// advance returns the time to record for an event at now.
+func (t *historyTime) advance(now int64) int64 {
+	for {
+		last := t.last.Load()
+		if now <= last && last-now <= maxStandstill.Milliseconds() {
+			return last
+		}
+		if t.last.CompareAndSwap(last, now) {
+			return now
+		}
+	}
 }
 
 // CompileSelector implements history.Options.Selector.

@@ -58,6 +58,7 @@ type master struct {
 	orphanAcks  orphanAcks
 	trials      trials
 	accounts    accounts
+	noted       historyTime
 	trace       tracer
 	taps        taps
 	senders     sendMeters
@@ -79,6 +80,7 @@ type master struct {
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
 	ms := &master{broker: b, cfg: cfg, host: b.host, separators: pathSeparators(cfg.Virtual.PathSeparators), began: time.Now()}
+	ms.noted.last.Store(cfg.History.Noted())
 	ms.durables.master, ms.sessions.master = ms, ms
 	ms.registry.master, ms.upgrade.master, ms.temps.master, ms.collector.master = ms, ms, ms, ms
 	rules, err := newRuleSet(ms, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations}, 1)

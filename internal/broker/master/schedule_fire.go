@@ -37,6 +37,7 @@ type scheduler struct {
 	readers chan struct{} // holds a token for each call of readPage; see jobReaders
 
 	sender  jobSender
+	latest  int64                    // the time of the last round, or of the last note of an earlier master; see followClock
 	cursor  store.JobPos             // position of the last job processed; only the scheduler's goroutine uses it
 	bad     map[store.JobID]struct{} // unreadable jobs that were already logged; only the scheduler's goroutine uses it
 	waiting map[waitKey]*waitingJobs // only the scheduler's goroutine uses it
@@ -54,6 +55,7 @@ func (s *scheduler) init(ms *master) {
 	s.waiting, s.readers = map[waitKey]*waitingJobs{}, make(chan struct{}, jobReaders)
 	s.ids.master, s.ids.lastAtStart = ms, ms.cfg.Store.LastJob()
 	s.index.init(ms)
+	s.latest = ms.cfg.History.Noted()
 	s.c = ms.newConn(broker.ConnInfo{ID: ms.name("ID:scheduler-"), Protocol: "scheduler"}, broker.DiscardOutlet{})
 	s.c.Ctx, s.c.Cancel = ms.ctx, func() {}
 }
@@ -170,6 +172,7 @@ func (s *scheduler) from() (store.JobPos, bool) {
 
 // round fires the jobs that are due, and returns the time of the next round.
 func (s *scheduler) round() (until int64) {
+	s.followClock()
 	s.resumeWaiting()
 	for s.master.ctx.Err() == nil && !s.master.handover.begun.Load() {
 		after, ok := s.from()
@@ -189,7 +192,7 @@ func (s *scheduler) round() (until int64) {
 			if j.Due > s.master.now() {
 				return j.Due
 			}
-			if !s.fire(j) {
+			if s.latest = max(s.latest, j.Due); !s.fire(j) {
 				return s.master.now() + loadRetry.Milliseconds()
 			}
 			s.cursor = j.JobPos

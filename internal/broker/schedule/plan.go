@@ -162,6 +162,29 @@ func (p *Plan) earliest() int {
 	return first
 }
 
+// Restart continues a repeating plan from now, after the clock was set back from was. It returns the new due time. It reports
+// false if the plan would miss at most one delivery, or if its due time does not follow from was or an earlier time.
+func (p *Plan) Restart(due, was, now int64, loc *time.Location) (next int64, ok bool) {
+	if p.cron == nil {
+		waits := due > now+max(2*p.Period, p.Delay)
+		return now + p.Period, p.Repeat != 0 && waits && due <= was+p.Period+stepTime
+	}
+	next = p.nextCron(now, loc)
+	if p.cronNext <= p.nextCron(next, loc) || p.cronNext > p.nextCron(was+stepTime, loc) {
+		return 0, false
+	}
+	p.cronNext = next
+	for i := range p.bursts {
+		b := &p.bursts[i]
+		b.next = min(b.next, now+max(p.Period, p.Delay))
+		next = min(next, b.next)
+	}
+	return next, true
+}
+
+// stepTime is how much later than the argument was of Restart a Step may have read the clock.
+const stepTime = 30_000
+
 // MoveFrom reschedules the delivery or the start of a series that is due at from, the plan's current due time.
 // After an earlier move, that may not be the earliest one. Running series keep their remaining deliveries.
 func (p *Plan) MoveFrom(from, to int64) {

@@ -43,6 +43,7 @@ type History struct {
 	store   *store.Store
 	log     atomic.Pointer[Log]
 	horizon atomic.Uint64 // see store.Recorder
+	noted   atomic.Int64  // see Noted
 	wake    chan struct{} // blocks wait for the disk
 	warned  atomic.Int64  // when the last failure was logged
 
@@ -132,6 +133,14 @@ func (h *History) publish(done, open *block) {
 	case h.wake <- struct{}{}:
 	default:
 	}
+}
+
+// Noted returns the time of the last note that the history has recorded, in milliseconds since 1970, or 0. h may be nil.
+func (h *History) Noted() int64 {
+	if h == nil {
+		return 0
+	}
+	return h.noted.Load()
 }
 
 // Status describes the history on one node.

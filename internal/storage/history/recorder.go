@@ -91,6 +91,7 @@ func (r *recorder) resume(b *block, records []byte) {
 	s := newScanner(b, records)
 	s.next()
 	r.at = b.from
+	r.h.noted.Store(r.at)
 	for _, a := range s.actors {
 		r.actors[a.number] = &actor{client: a.client, spelled: r.at}
 	}
@@ -128,8 +129,9 @@ func appendQueueEvent(b []byte, e *store.Event) []byte {
 
 // addRemark adds a record if the remark differs from the last one. An event without a time has that of the previous event.
 func (r *recorder) addRemark(m *store.Remark) {
-	if m.At != 0 {
+	if m.At != 0 && m.At != r.at {
 		r.at = m.At
+		r.h.noted.Store(r.at)
 	}
 	now := remark{r.at, r.actorIndex(m), m.Reason, m.Hidden, r.remark.cause}
 	if now.cause != string(m.Cause) {
