@@ -147,6 +147,9 @@ func (c *Conn) refuseText() error {
 // next reads the header of the next frame. It handles a control frame completely, and leaves the
 // payload of a data frame to Read.
 func (c *Conn) next() error {
+	if err := c.awaitHeader(); err != nil {
+		return err
+	}
 	h, err := ws.ReadHeader(c.in)
 	if err != nil {
 		return err
@@ -169,6 +172,29 @@ func (c *Conn) next() error {
 		return c.refuseText()
 	}
 	return nil
+}
+
+// awaitHeader buffers the next header, and the payload of a control frame. A Read that has timed out thus has consumed
+// nothing, and can be repeated [RFC 6455 §5.2].
+func (c *Conn) awaitHeader() error {
+	start, err := c.in.Peek(2)
+	if err != nil {
+		return err
+	}
+	if masked := start[1]&0x80 != 0; !masked {
+		return nil // next refuses the frame
+	}
+	size, length := 6, int(start[1]&0x7f)
+	switch {
+	case length == 126:
+		size += 2
+	case length == 127:
+		size += 8
+	case ws.OpCode(start[0] & 0x0f).IsControl():
+		size += length
+	}
+	_, err = c.in.Peek(size)
+	return err
 }
 
 // control replies to a Ping or Close frame.
