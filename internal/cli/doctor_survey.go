@@ -84,7 +84,10 @@ func (p *patient) visit(ctx context.Context, entry *console.Client, query string
 	if p.backups = answerOf[api.Backups](p, get, "backups"); p.backups != nil {
 		p.minAhead, p.maxAhead = time.Until(p.backups.Now), p.backups.Now.Sub(sent)
 	}
-	p.inspection = answerOf[console.Inspection](p, get, "inspection")
+	if p.inspection = answerOf[console.Inspection](p, get, "inspection"); p.inspection != nil {
+		ahead := time.Duration(p.inspection.ClockAhead) * time.Millisecond
+		p.minAhead, p.maxAhead = p.minAhead+ahead, p.maxAhead+ahead
+	}
 	if p.isMaster() {
 		p.overview = answerOf[api.Overview](p, get, "overview")
 	}

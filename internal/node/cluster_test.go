@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 
 // timeoutLine returns a line of log about a silent node or disk, or "". No test expects one.
 func timeoutLine(log string) string {
-	for _, text := range []string{"paused for too long", "quorum is not active", "no heartbeat for", "Disk is slow", "did not resume them in time"} {
+	for _, text := range []string{"quorum is not active", "no heartbeat for", "Disk is slow", "did not resume them in time"} {
 		if at := strings.Index(log, text); at >= 0 {
 			line, _, _ := strings.Cut(log[strings.LastIndexByte(log[:at], '\n')+1:], "\n")
 			return line

@@ -23,6 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/cluster/wallclock"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/audit"
@@ -42,7 +43,8 @@ type Node struct {
 	reload  reloadState
 	log     *slog.Logger
 	version string
-	env     World
+	env     World // its Now is that of clock
+	clock   *wallclock.Clock
 	started time.Time
 	files   fileBudget
 
@@ -128,10 +130,12 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		return nil, err
 	}
 	world = world.withDefaults()
+	clock := wallclock.New(world.Now)
+	world.Now = clock.Now
 	now := world.Now()
 	n := &Node{
 		files: newFileBudget(world.OpenFiles, inheritedFiles()+relayFiles(&cfg.Store), cfg.Store.Replicas-1),
-		cfg:   cfg, log: log, version: version, env: world, started: now,
+		cfg:   cfg, log: log, version: version, env: world, clock: clock, started: now,
 		ldapQueried: make(chan struct{}), stopAsked: make(chan struct{}), stop: make(chan struct{}), halted: make(chan struct{}),
 		restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
@@ -299,6 +303,7 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
+	n.clock.NotBefore(n.store.TermTime())
 	n.openHistory()
 	// The spill store has no size limit of its own. The temp limit blocks producers instead, so a
 	// confirmed message can always be spilled.
@@ -312,7 +317,7 @@ func (n *Node) open() error {
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Streams: n.streamHandlers(), Machine: n.store, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(n.cfg), Gossip: n.model.HistoryExchange(), Reads: store.FormatLevel, MinReads: store.PreviousLevel, Level: n.store.Level,
-		Suspect: func() { n.repair.suspect.Store(true) },
+		Clock: n.clock, Suspect: func() { n.repair.suspect.Store(true) },
 	})
 	if err != nil {
 		return fmt.Errorf("open the log in %s: %w%s", s.Dir, err, portOwnerSuffix(s.Bind, err))

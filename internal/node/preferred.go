@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/console"
 )
 
-// transferAutomatically transfers leadership away from a slow disk, and to the preferred node, whenever
+// transferAutomatically transfers leadership away from a slow disk or a wrong clock, and to the preferred node, whenever
 // the rules say so. It returns when ctx is done.
 func (n *Node) transferAutomatically(ctx context.Context) error {
 	if n.cfg.Store.Replicas == 1 {
@@ -31,7 +31,7 @@ func (n *Node) transferAutomatically(ctx context.Context) error {
 		if serving {
 			escape = slow.decide(&st, func() string { return n.transferLoss(&st) }, time.Since(start))
 		}
-		n.leaveSlowDisk(ctx, &st, escape)
+		n.passLeadership(ctx, &st, escape)
 		decision := rule.decide(&st, serving && escape.transferTo == "", time.Since(start))
 		n.preferenceDelay.Store(&decision.delay)
 		if to := decision.transferTo; to != "" {

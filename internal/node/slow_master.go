@@ -15,33 +15,41 @@ const (
 	// slowMasterInterval is the shortest time between two attempts of one node to hand over because of
 	// its disk.
 	slowMasterInterval = 10 * time.Minute
+	// wrongClockInterval is the same for its clock. It is shorter, because the majority cannot find the successor wrong too.
+	wrongClockInterval = 30 * time.Second
 	// bytesPerFlush is the part of a handover that the master writes with each flush, at least.
 	bytesPerFlush = 1 << 20
 	// fixedFlushes is the number of flushes for which the export of any message may wait.
 	fixedFlushes = 6
 )
 
-// A slowMasterRule decides when a master with a slow disk transfers leadership. Like a preferenceRule,
+// A slowMasterRule decides when a master with a slow disk or a wrong clock transfers leadership. Like a preferenceRule,
 // it has no clock and no side effects.
-type slowMasterRule struct{ notBefore time.Duration }
+type slowMasterRule struct {
+	attempted   bool
+	lastAttempt time.Duration
+}
 
 // decide evaluates the rule for a serving master. The function loss describes the messages that a
 // transfer would discard.
 func (r *slowMasterRule) decide(st *replica.Status, loss func() string, now time.Duration) transferDecision {
-	if st.Hindered == "" {
+	interval := slowMasterInterval
+	if st.WrongClock != "" {
+		interval = wrongClockInterval
+	} else if st.Hindered == "" {
 		return transferDecision{}
 	}
 	able := slices.DeleteFunc(slices.Clone(st.Peers), func(p replica.PeerStatus) bool { return !p.Up || nodeObstacle(st, &p) != "" })
 	switch {
-	case now < r.notBefore:
-		return transferDecision{delay: fmt.Sprintf("the last attempt was less than %v ago", slowMasterInterval)}
+	case r.attempted && now < r.lastAttempt+interval:
+		return transferDecision{delay: fmt.Sprintf("the last attempt was less than %v ago", interval)}
 	case len(able) == 0:
 		return transferDecision{delay: "no slave can take over"}
 	}
 	if why := cmp.Or(clusterObstacle(st), loss()); why != "" {
 		return transferDecision{delay: why}
 	}
-	r.notBefore = now + slowMasterInterval
+	r.attempted, r.lastAttempt = true, now
 	best := slices.MaxFunc(able, func(a, b replica.PeerStatus) int {
 		return cmp.Or(cmp.Compare(a.Weight, b.Weight), cmp.Compare(b.Flush, a.Flush))
 	})
@@ -71,33 +79,42 @@ func describeLoss(st *replica.Status, handoverSize func() (int64, bool)) string 
 	return ""
 }
 
-// leaveSlowDisk executes a decision of the slowMasterRule.
-func (n *Node) leaveSlowDisk(ctx context.Context, st *replica.Status, d transferDecision) {
+// passLeadership executes a decision of the slowMasterRule.
+func (n *Node) passLeadership(ctx context.Context, st *replica.Status, d transferDecision) {
+	trouble, reason := "is slow", st.Hindered
+	if st.WrongClock != "" {
+		trouble, reason = "has a wrong clock", st.WrongClock
+	}
 	if old := n.slowMasterDelay.Swap(&d.delay); d.delay != "" && (old == nil || *old != d.delay) {
-		n.log.Warn("This master is slow, but keeps leadership", "node", st.MemberName, "reason", st.Hindered, "because", d.delay)
+		n.log.Warn("This master "+trouble+", but keeps leadership", "node", st.MemberName, "reason", reason, "because", d.delay)
 	}
 	if d.transferTo == "" {
 		return
 	}
-	n.log.Warn("This master is slow: transferring leadership", "node", st.MemberName, "reason", st.Hindered, "to", d.transferTo)
+	n.log.Warn("This master "+trouble+": transferring leadership", "node", st.MemberName, "reason", reason, "to", d.transferTo)
 	if st.Unfit == "" { // another reason may last longer
 		n.replica.SetUnfit(st.Hindered, ineligibleFor)
 	}
-	if err := n.transferTo(ctx, d.transferTo, false); err == nil {
+	switch err := n.transferTo(ctx, d.transferTo, false); {
+	case err == nil && st.Hindered != "":
 		n.metrics.recordSlowTransfer()
-	} else if ctx.Err() == nil && !n.stopRequested() {
-		n.log.Warn("Cannot transfer leadership away from the slow master", "error", err, "retry", slowMasterInterval)
+	case err != nil && ctx.Err() == nil && !n.stopRequested():
+		n.log.Warn("Cannot transfer leadership away from this master", "reason", reason, "error", err)
 	}
 }
 
 // addSlowDisks adds a note for each member with a slow disk.
-func (n *Node) addSlowDisks(s *console.Status) {
+func (n *Node) addSlowDisks(s *console.Status, st *replica.Status) {
 	for _, m := range s.Members {
 		if m.Slow {
 			s.AddNote(console.NoteSlowDisk, fmt.Sprintf("the disk of %s is much slower than the others: a log write takes %d ms", m.MemberName, m.Flush/1000))
 		}
 	}
 	if delay := n.slowMasterDelay.Load(); delay != nil && *delay != "" {
-		s.AddNote(console.NoteSlowMaster, "the master keeps leadership although its disk is slow: "+*delay)
+		if st.WrongClock != "" {
+			s.AddNote(console.NoteIneligible, "the master keeps leadership although its clock is wrong: "+*delay)
+		} else {
+			s.AddNote(console.NoteSlowMaster, "the master keeps leadership although its disk is slow: "+*delay)
+		}
 	}
 }

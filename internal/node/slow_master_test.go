@@ -30,6 +30,20 @@ func TestSlowMasterRule(t *testing.T) {
 	expect(2*slowMasterInterval, "", "no slave")
 }
 
+func TestMasterWithWrongClockHandsOver(t *testing.T) {
+	s := newPreferenceScene()
+	s.st.WrongClock, s.b.Unfit = "wrong clock", true
+	var rule slowMasterRule
+	for _, c := range []struct {
+		now time.Duration
+		to  string
+	}{{0, "c"}, {wrongClockInterval - 1, ""}, {wrongClockInterval, "c"}} {
+		if d := rule.decide(&s.st, func() string { return "" }, c.now); d.transferTo != c.to {
+			t.Errorf("at %v: %+v, want the target %q", c.now, d, c.to)
+		}
+	}
+}
+
 func TestPreferredNodeWithSlowDiskWaits(t *testing.T) {
 	s := newPreferenceScene()
 	s.b.Slow = true

@@ -83,7 +83,7 @@ func (n *Node) Status() console.Status {
 	n.addExposedQueues(&s)
 	n.addIntegrity(&s, &st)
 	n.addPreference(&s, &st)
-	n.addSlowDisks(&s)
+	n.addSlowDisks(&s, &st)
 	n.addConfigMismatches(&s, &st)
 	if note := n.otherSiteNote.Load(); note != nil && note.text != "" {
 		s.AddNote(note.code, note.text)
@@ -116,6 +116,8 @@ func (n *Node) state(st replica.Status, serving, stopping bool, failure error) (
 	switch {
 	case r == console.Master && n.replica.LeaseLapsed(): // a process that was paused may have been replaced
 		ready, why = false, "a quorum has not answered this master in time"
+	case r == console.Master && st.Hung:
+		ready, why = false, replica.ErrStalled.Error()+", and no other node can take over"
 	case r == console.Founding && st.Alone:
 		why = n.whyAlone(&st)
 	case !ready && why == "":

@@ -81,7 +81,7 @@ func TestSuccessorThatStopsPassesTheMessagesOn(t *testing.T) {
 	t.Parallel()
 	var successor atomic.Pointer[Node]
 	all := runPeers(t, 3, World{Now: func() time.Time {
-		pc, _, _, _ := runtime.Caller(1)
+		pc, _, _, _ := runtime.Caller(2) // the node reads the time through its wallclock.Clock
 		if n := successor.Load(); n != nil && strings.HasSuffix(runtime.FuncForPC(pc).Name(), "commitTermRecord") {
 			n.Stop()
 		}

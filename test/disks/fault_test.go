@@ -42,22 +42,29 @@ func TestFaultsOfTheMaster(t *testing.T) {
 }
 
 // TestStandstill makes all disks hang for longer than the nodes' timeout, as during a migration of
-// shared storage. The cluster must recover without an operator.
+// shared storage. No node can do better than the master, so it must keep its term.
 func TestStandstill(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.confirm(50)
+	m := b.c.Master(b.ctx)
+	before, err := b.status(m)
+	b.check(err)
 	for _, n := range b.c.Nodes {
 		b.check(n.Disk("hang"))
 	}
-	for _, n := range b.c.Nodes {
-		b.awaitFailed(n)
-	}
+	b.until("the master reports its disk", func() bool {
+		st, err := b.status(m)
+		return err == nil && !st.Ready
+	})
 	for _, n := range b.c.Nodes {
 		b.check(n.Disk("ok"))
 	}
 	b.awaitAllReady()
 	b.confirm(100)
+	if st, err := b.status(m); err != nil || st.Role != console.Master || st.Term != before.Term {
+		b.Errorf("the master of term %d is now %s in term %d: %v", before.Term, st.Role, st.Term, err)
+	}
 	b.checkHistory()
 }
 

@@ -57,4 +57,6 @@ const (
 
 	Slow     = "slow " // begins each reason that concerns only a node's speed
 	SlowDisk = Slow + "disk"
+
+	WrongClock = "wrong clock"
 )

@@ -33,6 +33,7 @@ func TestPhrasesOfTheLastReleaseStay(t *testing.T) {
 		{ApproveKey, "run on a member: quorate cluster approve "},
 		{Spare, "the node will replace any member"},
 		{SlowDisk, "slow disk"},
+		{WrongClock, "wrong clock"},
 	} {
 		if p[0] != p[1] {
 			t.Errorf("the phrase %q was %q in the last release", p[0], p[1])

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // This file carries frames over a byte stream between two nodes.
@@ -51,9 +53,7 @@ type timedInput struct{ r *StreamReader }
 
 func (t timedInput) Read(p []byte) (int, error) {
 	if t.r.Silence > 0 {
-		if err := t.r.conn.SetReadDeadline(time.Now().Add(t.r.Silence)); err != nil {
-			return 0, err
-		}
+		return timing.Read(t.r.conn, p, t.r.Silence)
 	}
 	return t.r.conn.Read(p)
 }

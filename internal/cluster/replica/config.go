@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/cluster/wallclock"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -78,8 +79,8 @@ type Limits struct {
 	InFlightBytes int64         // bytes proposed but not yet applied; 32 MiB
 	CacheBytes    int64         // recent entries that stay in memory; 40 MiB
 	UnsentBytes   int64         // entries that wait to be sent to one node; 64 MiB
-	AppendSlow    time.Duration // a leader resigns if an append is not durable after this time; 2 s
-	AppendDead    time.Duration // the node fails if an append is not durable after this time; 10 s
+	AppendSlow    time.Duration // a leader gives way to faster nodes if an append is not durable after this time; 2 s
+	AppendDead    time.Duration // the node then fails, if the others can continue without it; 10 s
 	Unfit         time.Duration // how long a node is not eligible for election after a slow append; 30 s
 	Surplus       time.Duration // downtime after which a spare node replaces a member; 10 min, negative for never
 }
@@ -127,6 +128,7 @@ type Config struct {
 	Gossip  Gossip // optional
 	Logger  *slog.Logger
 	Limits  Limits
+	Clock   *wallclock.Clock // compared with those of the other nodes; nil means the machine's
 
 	// Reads is the highest format level that Machine can read, which this node reports to the others.
 	// A peer that reports less than MinReads is refused.

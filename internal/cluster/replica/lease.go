@@ -208,7 +208,9 @@ func (l *loop) checkLease() {
 		reason := fmt.Sprintf(wording.Slow+"network: a majority needs more than %v to answer", leaseDuration)
 		l.n.log.Warn("Stepping down as master", "reason", reason)
 		l.n.SetUnfit(reason, l.n.cfg.Limits.Unfit)
-		l.resignNow()
+		if !l.resignToFit() { // without a lease, this node serves nobody
+			l.stepDown()
+		}
 	}
 }
 

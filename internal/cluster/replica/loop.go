@@ -37,6 +37,7 @@ type loop struct {
 	leader        ID
 	leaderTerm    *leaderTerm // nil if not leading
 	commit        uint64
+	endsWithTrial bool // the last proposal was that of trySlaveDisks
 	termCommitted bool // an entry was committed in this term as leader
 
 	electedAt     time.Duration           // link.Now() when this node became leader
@@ -86,6 +87,9 @@ type loop struct {
 	offered       *pb.Message       // a prepared snapshot that waits for a leader
 	installing    bool              // raft has accepted a snapshot that is not installed yet
 	record        []byte            // the bootstrap record; nil if this node joined later
+
+	clockAhead time.Duration // the difference that wrongClock describes
+	wrongClock string        // see Status
 
 	ticks     int
 	lastTurn  time.Duration               // link.Now() when the last turn began
@@ -205,9 +209,7 @@ func (l *loop) turn(tick bool) {
 			panic(p)
 		}
 	}()
-	now := link.Now()
-	l.checkPause(now)
-	l.lastTurn = now
+	l.lastTurn = link.Now()
 	l.msgs, l.calls = l.n.inbox.take(l.msgs, l.calls)
 	for _, f := range l.calls {
 		f(l)
@@ -232,21 +234,6 @@ func (l *loop) turn(tick bool) {
 		l.compact()
 	}
 	l.publish()
-}
-
-// checkPause makes the leader step down if the loop has not run for maxPause, for example because
-// the process was stopped or the machine was suspended. Raft's CheckQuorum would not notice the
-// pause, because it counts ticks, not time. After such a pause, clients have timed out and resent
-// their requests, while the original requests are still unread in the old connections. Those stale
-// requests must not enter the log after the resent ones. checkPause returns false if the leader
-// stepped down.
-func (l *loop) checkPause(now time.Duration) bool {
-	if l.leaderTerm == nil || now-l.lastTurn < timing.Timeout(maxPause) || len(l.voters()) < 2 {
-		return true
-	}
-	l.n.log.Warn("Stepping down as master: the process was paused for too long", "for", (now - l.lastTurn).Round(tickInterval))
-	l.stepDown()
-	return false
 }
 
 // step passes one message to raft, unless it comes from a peer and accepts rejects it.
@@ -340,6 +327,7 @@ func (l *loop) tick() {
 	}
 	l.attach.progress(l)
 	l.checkHealed()
+	l.compareClocks()
 	l.n.expireUnfit()
 }
 
@@ -512,7 +500,7 @@ func (l *loop) propose() {
 		if unflushed > 0 {
 			least = maxBatch
 		}
-		if unflushed >= maxUnflushed || !l.n.props.due(r, least) || !l.checkPause(link.Now()) { // the clock costs a system call
+		if unflushed >= maxUnflushed || !l.n.props.due(r, least) {
 			return
 		}
 		if l.left.write { // the disk can start while the next entry is built
@@ -522,6 +510,7 @@ func (l *loop) propose() {
 		if data == nil {
 			return
 		}
+		l.endsWithTrial = false
 		if err := l.rn.Propose(data); err != nil {
 			l.n.props.drop(r, len(data))
 			r.broken = true // no later proposal of this term may enter the log [M11]

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica/link"
 	"github.com/quorate/quorate/internal/cluster/replica/membership"
+	"github.com/quorate/quorate/internal/cluster/wallclock"
 	"github.com/quorate/quorate/internal/security/nodekey"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -103,6 +104,9 @@ func Open(cfg Config) (*Node, error) {
 	cfg.Limits = cfg.Limits.withDefaults()
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
+	}
+	if cfg.Clock == nil {
+		cfg.Clock = wallclock.New(time.Now)
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)

@@ -19,11 +19,11 @@ func (e reportedEnd) outdated() bool {
 	return e.at == 0 || link.Now()-e.at > timing.Timeout(timing.MaxLag)
 }
 
-// echoFor returns the Echo of a report to a peer.
-func (n *Node) echoFor(id ID) time.Duration {
+// lastSent returns the Sent of a peer's latest report on this connection, or 0.
+func (n *Node) lastSent(id ID) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if q := n.mu.peers[id]; q != nil && q.reportedAt >= q.since && n.Leased() {
+	if q := n.mu.peers[id]; q != nil && q.reportedAt >= q.since {
 		return q.report.Sent
 	}
 	return 0

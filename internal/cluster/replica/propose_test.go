@@ -67,26 +67,6 @@ func TestGatherWaitsForFullEntry(t *testing.T) {
 	}
 }
 
-// A leader whose process was paused steps down before it accepts another proposal, even if no other
-// node was elected. Without loop.checkPause, it would accept stale requests from connections that
-// clients have abandoned.
-func TestPauseEndsLeadership(t *testing.T) {
-	withLeader(t, func(t *testing.T, c *cluster, old *host) {
-		term := old.node.Status().Term
-		outcome := make(chan error, 1)
-		old.node.inbox.call(func(l *loop) {
-			l.lastTurn -= maxPause
-			l.n.ProposeIn(term, []byte("late"), func(_ any, err error) { outcome <- err })
-		})
-		if err := <-outcome; !errors.Is(err, ErrRefused) {
-			t.Errorf("proposal after a pause: %v, want ErrRefused", err)
-		}
-		c.eventually("a new term", func() bool { return c.leader().node.Status().Term > term })
-		<-time.After(time.Second)
-		c.converge()
-	})
-}
-
 // [M11] When leadership is lost, proposals in flight end with ErrUnknown and later ones with
 // ErrRefused. Each completes exactly once, in order.
 func TestOutcomes(t *testing.T) {

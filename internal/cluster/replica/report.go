@@ -44,6 +44,8 @@ type report struct {
 
 	Sent time.Duration // the sender's link.Now()
 	Echo time.Duration // the Sent of the receiver's latest report; 0 unless the sender has the lease
+
+	Clock clockReport
 }
 
 // A condition is the state of a node's store.
@@ -100,7 +102,8 @@ func (r *report) encode() []byte {
 	for _, v := range [...]uint64{r.Lost.Term, uint64(r.Lost.Index), uint64(r.Flush), uint64(r.RoundTrip), uint64(r.Sent), uint64(r.Echo), r.Edge.Discarded} {
 		b = binary.AppendUvarint(b, v)
 	}
-	return appendText(b, r.Obstacle)
+	b = appendBool(binary.AppendVarint(appendText(b, r.Obstacle), r.Clock.Millis), r.Clock.Agreed)
+	return binary.AppendUvarint(b, uint64(r.Clock.After))
 }
 
 // decodeReport ignores the fields that a later version appends.
@@ -129,6 +132,9 @@ func decodeReport(p []byte) (report, error) {
 	r.Flush, r.RoundTrip = time.Duration(min(d.Uvarint(), uint64(time.Hour))), time.Duration(min(d.Uvarint(), uint64(leaseDuration)))
 	r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
 	r.Edge.Discarded, r.Obstacle = d.Uvarint(), d.Text()
+	if !lacksClock(&d) {
+		r.Clock.Millis, r.Clock.Agreed, r.Clock.After = d.Varint(), d.Uvarint() == 1, time.Duration(d.Uvarint())
+	}
 	if d.Bad {
 		return report{}, errReport
 	}
@@ -143,7 +149,7 @@ func (l *loop) report() {
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
 		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(), Lost: lost,
-		Flush: v.Flush, RoundTrip: v.RoundTrip, Sent: link.Now(), Obstacle: v.Obstacle,
+		Flush: v.Flush, RoundTrip: v.RoundTrip, Sent: link.Now(), Obstacle: v.Obstacle, Clock: clockReport{Reading: l.n.cfg.Clock.Read()},
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()
@@ -158,7 +164,9 @@ func (l *loop) report() {
 		r.LogBytes, r.LogEntries = uint64(l.n.wal.Size()), uint64(v.LastIndex+1-l.n.wal.FirstIndex())
 	}
 	for _, p := range l.n.mesh.Peers() {
-		r.Echo = l.n.echoFor(p.ID)
+		if r.Clock.After, r.Echo = l.n.lastSent(p.ID), 0; l.n.Leased() {
+			r.Echo = r.Clock.After
+		}
 		l.n.mesh.Send(p.ID, link.Urgent, r.encode())
 	}
 }
@@ -179,7 +187,12 @@ func (n *Node) handleReport(id ID, r report) {
 	if r.Condition == conditionSucceeded && member && table != nil && table.Member(uint64(id)) != nil {
 		n.retire()
 	}
-	n.inbox.call(func(l *loop) { l.handleLeaderReport(id, r) })
+	n.observeClock(id, r.Clock)
+	n.inbox.call(func(l *loop) {
+		l.reportDue = l.reportDue || first // the peer then has this node's time before it has its vote
+		l.compareClocks()
+		l.handleLeaderReport(id, r)
+	})
 }
 
 // handleLeaderReport processes a report from this node's leader. If the leader reports that it has

@@ -46,8 +46,10 @@ type Status struct {
 	Failed     error  // why the node left raft
 	Behind     string // why this node has not yet caught up with the leader; empty if it has
 	Unfit      string // why the node is not eligible for election; empty if it is
+	WrongClock string // how the node's clock differs from the majority's, which makes it Unfit; empty if it does not
 	Damage     string // the node has lost data and has not caught up since; empty otherwise
 	Stuck      bool   // the current disk write has taken longer than Limits.AppendSlow
+	Hung       bool   // it has taken longer than Limits.AppendDead
 	Voting     bool   // this node's vote, for itself or another node, is being flushed
 	Joining    ID     // voter that an unfinished joint change adds; the cluster tolerates no further disk loss until then
 	Founded    bool   // the node belongs to a cluster
@@ -87,7 +89,7 @@ type PeerStatus struct {
 	Address    string
 	Key        nodekey.Public
 	Up         bool          // connected in both directions
-	Heard      time.Duration // time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
+	Heard      time.Duration // running time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
 	Reported   bool          // the peer has sent a report, so the fields below are valid
 	LastTerm   uint64
 	LastIndex  wal.Index
@@ -140,6 +142,7 @@ type view struct {
 	learners        []ID
 	behind          string
 	hindered        string
+	wrongClock      string
 }
 
 // Status returns a copy of the node's state.
@@ -163,11 +166,15 @@ func (n *Node) Status() Status {
 	if link.Now() < n.mu.unfitUntil {
 		s.Unfit = n.mu.unfit
 	}
+	if s.WrongClock = v.wrongClock; s.WrongClock != "" {
+		s.Unfit = s.WrongClock
+	}
 	if s.Damage = n.mark.damage(); s.Damage != "" && v.role != Leader {
 		s.Unfit = s.Damage
 	}
 	if since := n.writer.since.Load(); since != 0 {
-		s.Stuck = link.Now()-time.Duration(since) >= n.cfg.Limits.AppendSlow
+		age := link.Now() - time.Duration(since)
+		s.Stuck, s.Hung = age >= n.cfg.Limits.AppendSlow, age >= n.cfg.Limits.AppendDead
 	}
 	s.Voting = n.writer.votes.Load() > 0
 	if s.Failed != nil {
@@ -325,7 +332,7 @@ func (l *loop) publish() {
 	n := l.n
 	l.trustTable()
 	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waitingToGrow(), held: l.held, chosen: l.chosen, yielded: l.yielded, resizing: l.resizeReason, behind: l.behindReason()}
-	v.awaited, v.hindered = l.awaitedVersion(), l.race.hindered(l.lastTurn)
+	v.awaited, v.hindered, v.wrongClock = l.awaitedVersion(), l.race.hindered(l.lastTurn), l.wrongClock
 	for _, id := range l.conf.GetLearners() {
 		v.learners = append(v.learners, ID(id))
 	}
@@ -340,7 +347,7 @@ func (l *loop) publish() {
 		v.applied = old.applied
 	}
 	n.mu.view = v
-	if old.role != v.role || old.term != v.term || old.leader != v.leader || old.table != v.table || old.joining != v.joining || old.founded != v.founded || old.alone != v.alone || old.held != v.held || old.resizing != v.resizing || old.behind != v.behind || old.hindered != v.hindered {
+	if old.role != v.role || old.term != v.term || old.leader != v.leader || old.table != v.table || old.joining != v.joining || old.founded != v.founded || old.alone != v.alone || old.held != v.held || old.resizing != v.resizing || old.behind != v.behind || old.hindered != v.hindered || old.wrongClock != v.wrongClock {
 		n.notifyLocked()
 	}
 	n.mu.Unlock()

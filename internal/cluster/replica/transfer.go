@@ -132,6 +132,9 @@ func (l *loop) checkTransfer(to ID) error {
 	case l.progress(to).State == tracker.StateSnapshot:
 		return ErrCatchingUp
 	}
+	if wrong := l.n.wrongClockOf(to); wrong != "" {
+		return targetError{l.memberName(to), "it has a " + wrong}
+	}
 	return nil
 }
 
@@ -182,17 +185,17 @@ func (l *loop) endTransfer() {
 	}
 }
 
-// resignNow gives up leadership without waiting for this node's own disk.
-func (l *loop) resignNow() {
+// resignToFit transfers leadership to a fit slave without waiting for this node's own disk. If there is no such
+// slave, it does nothing and returns false.
+func (l *loop) resignToFit() bool {
 	if l.leaderTerm == nil || l.transfer != nil && l.transfer.asked {
-		return
+		return true
 	}
-	l.endTransfer()
 	to := l.bestSlave(isFit)
 	if to == 0 {
-		l.stepDown()
-		return
+		return false
 	}
+	l.endTransfer()
 	l.beginTransfer(&leaderTransfer{
 		to:       to,
 		deadline: link.Now() + electionTick*tickInterval,
@@ -202,6 +205,7 @@ func (l *loop) resignNow() {
 			}
 		},
 	})
+	return true
 }
 
 // responsive reports whether a node is connected and has sent data recently. A node that has been

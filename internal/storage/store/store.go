@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -289,6 +290,13 @@ func (s *Store) TermIndex() wal.Index {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mu.leaderTerm.index
+}
+
+// TermTime returns the time of the last term record, by the clock of its master.
+func (s *Store) TermTime() time.Time {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return time.UnixMilli(s.mu.leaderTerm.wall)
 }
 
 // PreviousTermIndex returns the log index of the term record before the last one. The result is

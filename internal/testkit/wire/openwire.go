@@ -3,6 +3,7 @@ package wire
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -117,6 +118,7 @@ func (t *openWireAdapter) login(headers map[string]string) error {
 	agreed := codec.Agree(local, remote)
 	t.r.Use(agreed)
 	t.e.Use(agreed)
+	t.id = cmp.Or(headers["connection-id"], t.id) // a failover client keeps its id when it reconnects
 	if t.client = headers["client-id"]; t.client == "" {
 		t.client = t.id
 	}

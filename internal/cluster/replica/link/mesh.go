@@ -20,7 +20,8 @@ import (
 // A Mesh holds one node's links to all other nodes. Create it with New, then call Listen, and then
 // call Run once.
 type Mesh struct {
-	cfg Config
+	cfg     Config
+	running runningClock
 
 	mu struct {
 		sync.Mutex
@@ -41,6 +42,7 @@ type Mesh struct {
 // New returns a mesh that is not yet listening or running.
 func New(cfg Config) *Mesh {
 	m := &Mesh{cfg: cfg.withDefaults()}
+	m.running.source = m.cfg.Clock
 	m.mu.dialers = make(map[string]*dialer)
 	m.mu.refusals = make(map[string]string)
 	m.failures = logging.Limiter[string]{Burst: 1, Every: failureLogEvery, MaxKinds: maxFailureReasons}
@@ -82,6 +84,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	m.mu.ctx = ctx
 	m.dialLocked()
 	m.mu.Unlock()
+	m.wg.Go(func() { m.running.run(ctx) })
 	defer context.AfterFunc(ctx, func() { m.shut(l) })()
 	for {
 		c, err := l.Accept()
@@ -246,11 +249,11 @@ func (m *Mesh) SendParts(to ID, class Class, head []byte, rest [][]byte) bool {
 	return p != nil && data.size <= m.cfg.MaxPayload && p.send(class, data)
 }
 
-// Heard returns the time since the last valid frame from a peer, or the maximum duration if the
-// link is down.
+// Heard returns the time for which this process has run since the last valid frame from a peer, or the
+// maximum duration if the link is down.
 func (m *Mesh) Heard(id ID) time.Duration {
 	if p := m.lookup(id); p != nil {
-		return p.silence(m.cfg.Clock())
+		return p.silence(m.running.now())
 	}
 	return forever
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/platform"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 const (
@@ -129,10 +130,16 @@ func (o *outbound) writeChunk() (bool, error) {
 	if err := o.encrypt(); err != nil || len(o.records) == 0 {
 		return false, err
 	}
-	if err := o.conn.SetWriteDeadline(time.Now().Add(o.m.cfg.Silence)); err != nil {
-		return false, err
-	}
-	if _, err := o.conn.socket.Write(o.records); err != nil {
+	unsent := o.records
+	_, err := timing.UnlessSilent(o.m.cfg.Silence, func(deadline time.Time) (int, error) {
+		if err := o.conn.SetWriteDeadline(deadline); err != nil {
+			return 0, err
+		}
+		n, err := o.conn.socket.Write(unsent)
+		unsent = unsent[n:]
+		return 0, err // the limit is for the whole chunk
+	})
+	if err != nil {
 		return false, err // records stays filled, so no direct write can follow a partial record
 	}
 	o.records, o.active = o.records[:0], true

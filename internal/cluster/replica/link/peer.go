@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 const forever = time.Duration(math.MaxInt64)
@@ -219,7 +221,7 @@ type inbound struct {
 	hello     Hello // updated by the reading goroutine, under both of the peer's locks
 	conn      *conn
 	frames    frameReader
-	lastFrame atomic.Int64 // time on the mesh's clock
+	lastFrame atomic.Int64 // time on the mesh's running clock
 	up        atomic.Bool  // Up was called
 }
 
@@ -229,19 +231,19 @@ const readAhead = 16 << 10
 
 func newInbound(m *Mesh, hello Hello, c *conn) *inbound {
 	in := &inbound{m: m, hello: hello, conn: c}
-	in.frames = frameReader{r: bufio.NewReaderSize(c, readAhead), max: m.cfg.MaxPayload}
-	in.lastFrame.Store(int64(m.cfg.Clock()))
+	in.frames = frameReader{r: bufio.NewReaderSize(in, readAhead), max: m.cfg.MaxPayload}
+	in.lastFrame.Store(int64(m.running.now()))
 	return in
 }
 
-// next reads a frame. It fails if none arrives within Config.Silence.
+// Read fails if nothing arrives within Config.Silence.
+func (in *inbound) Read(p []byte) (int, error) { return timing.Read(in.conn, p, in.m.cfg.Silence) }
+
+// next reads a frame.
 func (in *inbound) next() (Class, []byte, error) {
-	if err := in.conn.SetReadDeadline(time.Now().Add(in.m.cfg.Silence)); err != nil {
-		return 0, nil, err
-	}
 	class, payload, err := in.frames.next()
 	if err == nil {
-		in.lastFrame.Store(int64(in.m.cfg.Clock()))
+		in.lastFrame.Store(int64(in.m.running.now()))
 	}
 	return class, payload, err
 }

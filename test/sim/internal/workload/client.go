@@ -30,6 +30,7 @@ type client struct {
 	name     string
 	site     *Site
 	protocol *protocol
+	resumes  bool              // it keeps its connection id and its subscription, as a Java client with failover: does
 	fragile  bool              // its requests allow the broker to close the connection
 	refusals []string          // parts of the errors that its requests may cause
 	receive  func(*wire.Frame) // handles a MESSAGE
@@ -56,8 +57,12 @@ func (c *client) connect() bool {
 	if c.conn != nil {
 		return false
 	}
+	headers := []string{"client-id", c.name}
+	if c.resumes {
+		headers = append(headers, "connection-id", "ID:"+c.name)
+	}
 	c.redial(c.site, func(host string) (err error) {
-		if c.conn, err = c.protocol.dial(net.JoinHostPort(host, c.protocol.port), 2*time.Second, "client-id", c.name); err == nil {
+		if c.conn, err = c.protocol.dial(net.JoinHostPort(host, c.protocol.port), 2*time.Second, headers...); err == nil {
 			c.logf("connects to %s with %s", host, c.protocol.name)
 			go c.read(c.conn, host)
 		}

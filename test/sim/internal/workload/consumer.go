@@ -135,7 +135,7 @@ func (c *consumer) checkFlag(key checker.Key, flagged bool) {
 }
 
 func (c *consumer) step() {
-	switch calm := closed(c.finishing); {
+	switch calm := closed(c.finishing) || c.resumes; {
 	case c.conn == nil:
 	case !calm && c.chance(40):
 		if c.disconnect(); c.chance(3) {

@@ -108,9 +108,9 @@ func (f *flow) single() {
 	f.consumer(q)
 }
 
-// backlog keeps large messages in the store while the log moves on.
+// backlog keeps large messages in the store while the log moves on. They expire long after the round.
 func (f *flow) backlog() {
-	q := f.queue("", checker.Target{Ordered: true})
+	q := f.queue("", checker.Target{Ordered: true}).with("expires", fmt.Sprint(time.Now().Add(time.Hour).UnixMilli()))
 	f.replayable(q)
 	q.padding = 6 << 10
 	f.producer(q)
@@ -171,6 +171,14 @@ func (f *flow) topic() {
 	spawn(f.producing, pub.name, func() { pub.publish(ready, t.boxes) })
 	p := f.producer(t)
 	p.ready, p.volatile = ready, false
+}
+
+// resumed has a non-durable subscriber that reconnects as the same client. It misses no message while the master stays.
+func (f *flow) resumed() {
+	t := f.queue("", checker.Target{Ordered: true}).at("/topic/" + f.name)
+	c := f.consumer(t)
+	c.protocol, c.resumes = openWire, true
+	f.producer(t).ready = func() bool { return c.subscribed }
 }
 
 // pipeline consumes and sends in one transaction, which is local or XA.

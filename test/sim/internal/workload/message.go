@@ -24,7 +24,7 @@ func (w *Workload) newMessage(stream string, persistent bool) *message {
 	}
 	w.messages = append(w.messages, m)
 	m.Key = checker.Key{Producer: stream, Seq: len(w.messages)}
-	m.Volatile, m.Optional = !persistent, !persistent && w.Crashes
+	m.Volatile, m.Optional = !persistent, !persistent && w.Crashes && !w.SameMaster
 	return m
 }
 

@@ -47,7 +47,9 @@ func (w *Workload) CheckHistory(read func(stored.Query) (stored.Page, error), ma
 				if _, received := model[key]; !received || listed[key] {
 					w.Fail("the history of %s has %v, which was not consumed, or not that often", source, key)
 				}
-				listed[key] = true
+				if listed[key] = true; m.At.After(time.Now()) {
+					w.Fail("the history of %s says that %v was consumed in the future, at %v", source, key, m.At)
+				}
 			}
 		}
 		for key, persistent := range model {

@@ -36,6 +36,9 @@ type Config struct {
 	Pause   time.Duration // longest usual time between two steps of a client
 	Crashes bool          // the round has other faults than planned operations
 
+	// SameMaster means that the faults only make clients reconnect, so no message in the master's memory is lost.
+	SameMaster bool
+
 	// Takeovers means that a login ends the client's previous connection at once. If the master then fails
 	// without logging that, its successor executes the acknowledgements that an edge still holds.
 	Takeovers bool
@@ -86,6 +89,9 @@ func Start(cfg Config) *Workload {
 	}
 	for _, i := range w.Rand.Perm(len(flows))[:2+w.Rand.IntN(3)] {
 		flows[i].start(&flow{Workload: w, name: fmt.Sprint(flows[i].name, ".", w.Round)})
+	}
+	if w.SameMaster {
+		(&flow{Workload: w, name: fmt.Sprint("resumed.", w.Round)}).resumed()
 	}
 	if w.Remote != nil {
 		(&flow{Workload: w, name: fmt.Sprint("bridged.", w.Round)}).bridged()

@@ -73,9 +73,6 @@ func (j *checker) checkLeases() {
 		if first != "" {
 			j.violation("two masters: %s and %s", first, h.name)
 		}
-		if l := h.process; l.expiredTerm != 0 && !l.stopped && l.node.Status().Term == l.expiredTerm {
-			j.violation("%s still holds the lease of term %d after a long pause", h.name, l.expiredTerm)
-		}
 		first = h.name
 	}
 }

@@ -33,7 +33,7 @@ func (w *World) other(h *host) *host {
 // injectFault injects one random fault into host h, or between h and o.
 func (w *World) injectFault(h, o *host) {
 	r := w.rng
-	switch r.IntN(27) {
+	switch r.IntN(30) {
 	case 0, 1:
 		h.kill(r.IntN(101)) // a power cut
 		w.afterFault(h.start)
@@ -92,6 +92,11 @@ func (w *World) injectFault(h, o *host) {
 		go h.restart()
 	case 24:
 		w.breakBridge(h)
+	case 25, 26:
+		w.advanceClock(h)
+	case 27:
+		h.stallClients()
+		w.afterFault(h.releaseClients)
 	default:
 		w.damageHost(h)
 		w.afterFault(h.start)
@@ -188,16 +193,14 @@ func (w *World) injectDiskFault(h *host) {
 		w.story.logf(h.name, "the disk is full")
 		d.full = true
 	case 2:
-		w.story.logf(h.name, "the disk hangs")
-		d.hang()
+		h.hangDisk()
 	case 3:
 		d.slow, w.slowed = time.Duration(w.rng.Int64N(int64(time.Second))), true
 		w.story.logf(h.name, "each flush takes %v longer", d.slow)
 	}
 	w.afterFault(func() {
 		if !l.killed {
-			w.story.logf(h.name, "the disk fault ends")
-			d.heal()
+			h.healDisk()
 		}
 	})
 }

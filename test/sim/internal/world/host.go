@@ -30,6 +30,7 @@ type host struct {
 	damaged      bool      // a file was damaged, and is not known to be repaired
 	scrubDue     time.Time // a pass that ends later has seen the last damage
 	verifiedAt   time.Time
+	skew         time.Duration // how far the wall clock is ahead
 }
 
 func newHost(w *World, n int) *host {
@@ -53,12 +54,8 @@ type process struct {
 	dead   chan struct{} // closed when the process has ended
 	killed bool
 
-	stopped     bool // paused, as by SIGSTOP
-	stoppedAt   time.Time
-	stoppedTerm uint64
-	expiredTerm uint64 // a term that a long pause has ended for this process
-
 	electedAt int  // number of entries that were applied anywhere at its last election
+	stopped   bool // paused, as by SIGSTOP
 	draining  bool // it was asked to move its clients
 	stopping  bool // it was asked to stop
 	amnesic   bool // it has found neither its log nor its watermark
@@ -96,7 +93,7 @@ func (l *process) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	env := node.World{FS: l.disk, OpenFiles: 1 << 16, ScrubPause: 3 * time.Second, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
+	env := node.World{FS: l.disk, Now: l.h.now, OpenFiles: 1 << 16, ScrubPause: 3 * time.Second, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
 	if l.app, err = node.New(env, cfg, report, newLogger(l), "simulated"); err != nil {
 		return err
 	}
@@ -200,24 +197,16 @@ func (h *host) up() bool { return h.process != nil && !h.process.stopped && h.pr
 // stop pauses the process.
 func (h *host) stop() {
 	if l := h.process; l != nil && !l.stopped {
-		if h.w.story.logf(h.name, "is paused"); h.serves() {
-			l.stoppedTerm = l.node.Status().Term
-		}
-		l.stopped, l.stoppedAt = true, time.Now()
+		h.w.story.logf(h.name, "is paused")
+		l.stopped = true
 		h.w.Stop(l.slot)
 	}
 }
 
-// longPause is the time after which a client gives up a silent connection. A master that was paused for
-// so long must step down, or it would execute old requests after those of the client's next connection.
-const longPause = 1200 * ms
-
 func (h *host) resume() {
 	if l := h.process; l != nil && l.stopped {
 		h.w.story.logf(h.name, "is resumed")
-		if l.stopped = false; time.Since(l.stoppedAt) >= longPause {
-			l.expiredTerm = l.stoppedTerm
-		}
+		l.stopped = false
 		h.w.Continue(l.slot)
 	}
 }

@@ -55,7 +55,7 @@ func randomProfile(r *rand.Rand) profile {
 	c := profile{
 		nodes: oneOf(r, 3, 3, 3, 3, 5), edges: oneOf(r, true, true, false), bridge: oneOf(r, noBridge, noBridge, noBridge, noBridge, bridgeFromCluster, bridgeFromRemote),
 		stealing: oneOf(r, true, false), window: oneOf(r, 3, 2000), preemption: oneOf[uint64](r, 0, 4, 32),
-		rounds: 2, kinds: []roundKind{chaos, chaos, damage, failovers, crashes, maintenance, maintenance}, flush: time.Duration(r.Int64N(int64(4 * ms))),
+		rounds: 2, kinds: []roundKind{chaos, chaos, damage, failovers, crashes, standstills, maintenance, maintenance}, flush: time.Duration(r.Int64N(int64(4 * ms))),
 	}
 	switch r.IntN(16) {
 	case 0: // long enough for the timeouts of minutes

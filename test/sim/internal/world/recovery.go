@@ -24,6 +24,8 @@ func (w *World) recoverCluster(label string) {
 	w.resetNetwork()
 	for _, h := range w.allHosts() {
 		h.resume()
+		h.setSkew(0)
+		w.net.Cut(clientHost, h.name, false)
 		if l := h.process; l != nil {
 			l.disk.heal()
 		}

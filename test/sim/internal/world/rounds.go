@@ -25,6 +25,7 @@ const (
 	failovers   roundKind = "disturbed failovers"
 	crashes     roundKind = "single crashes"
 	maintenance roundKind = "planned operations"
+	standstills roundKind = "standstills"
 	damage      roundKind = "damaged files"
 )
 
@@ -34,7 +35,7 @@ func (w *World) runRound(number int) {
 	kind := oneOf(rng, w.kinds...)
 	w.story.logf("world", "round %d of %d begins: %s", number, w.rounds, kind)
 	cfg := workload.Config{
-		Round: number, Rand: rng, Pause: w.pause, Crashes: kind != maintenance, Takeovers: w.edges && w.stealing,
+		Round: number, Rand: rng, Pause: w.pause, Crashes: kind != maintenance, SameMaster: kind == standstills, Takeovers: w.edges && w.stealing,
 		Cluster:   site(w.hosts, w.master),
 		Keeps:     func(ip string) bool { return (kind == maintenance || kind == crashes) && w.keepsClients(ip) },
 		Confirmed: w.checker.confirm, Logf: w.story.logf, Fail: w.checker.violation,
@@ -54,6 +55,8 @@ func (w *World) runRound(number int) {
 		w.repeat(w.damageFiles)
 	case maintenance:
 		w.repeat(w.maintain)
+	case standstills:
+		w.repeat(w.standStill)
 	}
 	w.recoverCluster("recovery after a fault round")
 	w.checker.digestAt = uint64(len(w.checker.chain)) + 1 // while the queues have messages
@@ -175,13 +178,15 @@ func (w *World) maintain(master *host) {
 	if w.rng.IntN(3) == 0 {
 		h = w.other(master)
 	}
-	switch n := w.rng.IntN(8); {
+	switch n := w.rng.IntN(9); {
 	case n == 0:
 		h.restart()
 	case n == 1 && w.edges:
 		h.drain()
 	case n == 7 && w.flush < 4*ms && !w.slowed:
 		w.slowDown(master.process)
+	case n == 8:
+		w.misleadClock(oneOf(w.rng, master, w.other(master)))
 	case n < 4: // one node learns late of the transfer
 		w.net.Delay(master.name, w.other(master).name, 0, 100*ms)
 		master.transfer()
@@ -245,7 +250,7 @@ func (w *World) failOver(master *host) {
 		for _, h := range w.hosts {
 			h.stop()
 		}
-		sleep(w.rng, 1, 3*longPause)
+		sleep(w.rng, 1, 4*time.Second)
 		return
 	case 5:
 		w.cutVoters(master)
@@ -312,7 +317,10 @@ func (h *host) transfer() {
 }
 
 // restart stops the node gracefully, and starts it again.
-func (h *host) restart() {
+func (h *host) restart() { h.restartAfter(func() {}) }
+
+// restartAfter is like restart, and calls stopped before the start.
+func (h *host) restartAfter(stopped func()) {
 	if !h.up() {
 		return
 	}
@@ -322,6 +330,7 @@ func (h *host) restart() {
 	l.app.Stop()
 	select {
 	case <-l.dead:
+		stopped()
 		h.start()
 	case <-time.After(recoveryTimeout + h.w.length):
 		h.w.checker.violation("%s does not stop", h.name)
