@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
+// leaveAfter is about the time after which ActiveMQ's Java client leaves a silent master.
+const leaveAfter = 4 * time.Second
+
 // A connection is a STOMP client that opens itself again after an error. One goroutine uses it.
 type connection struct {
 	nodes   []string
@@ -29,18 +32,12 @@ func (c *connection) open(ctx context.Context) (*wire.Client, error) {
 		return c.client, nil
 	}
 	c.close()
-	headers := c.headers
-	if len(c.nodes) == 1 { // it is useless to leave a silent node
-		headers = append([]string{"heart-beat", wire.NoHeartBeats}, headers...)
-	}
 	for {
 		node := c.nodes[0]
 		c.nodes = append(c.nodes[1:len(c.nodes):len(c.nodes)], node)
-		if len(c.nodes) == 1 || answers(node) {
-			if client, err := wire.DialClient(node, headers...); err == nil {
-				c.client = client
-				return client, nil
-			}
+		if client, err := c.dial(node); err == nil {
+			c.client = client
+			return client, nil
 		}
 		if err := timing.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return nil, err
@@ -48,10 +45,11 @@ func (c *connection) open(ctx context.Context) (*wire.Client, error) {
 	}
 }
 
-// answers reports whether a node accepts a login quickly. A frozen node still accepts connections.
-func answers(node string) bool {
-	probe, err := wire.Dial(node, time.Second, "heart-beat", wire.NoHeartBeats)
-	return err == nil && probe.Close() == nil
+func (c *connection) dial(node string) (*wire.Client, error) {
+	if len(c.nodes) == 1 { // it is useless to leave a silent node
+		return wire.DialClient(node, append([]string{"heart-beat", wire.NoHeartBeats}, c.headers...)...)
+	}
+	return wire.DialImpatient(node, leaveAfter, c.headers...)
 }
 
 func (c *connection) close() {

@@ -2,6 +2,7 @@ package disturb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -67,13 +68,24 @@ func (c *counterpart) answer(ctx context.Context, a application) {
 		defer conn.close()
 		for r := range requests {
 			if timing.Sleep(ctx, time.Until(r.due)) == nil {
-				_ = conn.send(ctx, r.Headers["reply-to"], r.Body) // the ledger counts a missing reply as lost
+				reply(ctx, conn, r.Frame)
 			}
 		}
 	})
 	c.collect(ctx, a.name, func(f *wire.Frame) { requests <- request{f, time.Now().Add(replyDelay)} })
 	close(requests)
 	replies.Wait()
+}
+
+// reply sends a reply until the broker confirms or refuses it. The ledger counts a refused reply as lost.
+func reply(ctx context.Context, conn *connection, request *wire.Frame) {
+	for ctx.Err() == nil {
+		err := conn.send(ctx, request.Headers["reply-to"], request.Body)
+		if _, refused := errors.AsType[*wire.Refusal](err); err == nil || refused {
+			return
+		}
+		conn.close()
+	}
 }
 
 // drain records the messages that the broker still has for an application that has ended.

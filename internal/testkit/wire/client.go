@@ -36,12 +36,21 @@ const (
 
 // DialClient connects and logs in. The headers are added to the CONNECT frame.
 func DialClient(addr string, headers ...string) (*Client, error) {
-	conn, err := Dial(addr, loginTimeout, headers...)
+	return dialClient(addr, loginTimeout, clientIdleTimeout, headers)
+}
+
+// DialImpatient is like DialClient, but gives up on a broker that is silent for the given time.
+func DialImpatient(addr string, silence time.Duration, headers ...string) (*Client, error) {
+	return dialClient(addr, silence, silence, headers)
+}
+
+func dialClient(addr string, login, idle time.Duration, headers []string) (*Client, error) {
+	conn, err := Dial(addr, login, headers...)
 	if err != nil {
 		return nil, err
 	}
 	if conn.idle > 0 {
-		conn.idle = clientIdleTimeout
+		conn.idle = idle
 	}
 	c := &Client{conn: conn, messages: map[string][]*Frame{}, receipts: map[string]bool{}, changed: make(chan struct{})}
 	go c.read()
