@@ -151,7 +151,7 @@ var usageKeys = []Key{
 	{Name: "usage.store", Flag: "store-usage", Env: "QUORATE_STORE_USAGE", XML: []string{pathUsage + "/storeUsage/storeUsage@limit", pathUsage + "/storeUsage@limit"},
 		Type: "size", Default: "100 gb",
 		set: unlimited(func(t *target) *int64 { return &t.cfg.Usage.Store }, mib, math.MaxInt64, "the whole disk"),
-		Doc: "Disk space for pending persistent messages. When the store is full, producers are blocked and then receive an error (see `sendFailIfNoSpace`). If the disks of the cluster have less free space, the free space is the limit."},
+		Doc: "Disk space for pending persistent messages. When the store is full, producers are blocked (see `sendFailIfNoSpace`). If the disks of the cluster have less free space, the free space is the limit."},
 	{Name: "usage.storePercent", XML: []string{pathUsage + "/storeUsage/storeUsage@percentLimit", pathUsage + "/storeUsage@percentLimit"},
 		Type: "percent", Without: "`limit` applies", set: setStorePercent,
 		Doc: "`usage.store` as a percentage of the disk that holds the store."},
@@ -188,7 +188,7 @@ var usageKeys = []Key{
 		Doc: "Whether a send fails immediately when there is no space, instead of blocking the producer."},
 	{Name: "usage.sendFailIfNoSpaceAfterTimeout", XML: []string{pathUsage + "@sendFailIfNoSpaceAfterTimeout"},
 		Type: "duration", Default: "0", set: setNoSpaceWait,
-		Doc: "How long a send may be blocked before it fails. With 0, a send that requests a confirmation fails after 10 seconds, and any other send waits until there is space. Any other value applies to all sends, so the broker then discards a message whose sender expects no answer. In ActiveMQ, 0 means no timeout for any send."},
+		Doc: "How long a send may be blocked before it fails. With 0, an application waits until there is space, and an HTTP request, an operator's request or a bridge is refused after 10 seconds. Any other value applies to all sends, so the broker then discards a message whose sender expects no answer."},
 }
 
 var logKeys = []Key{

@@ -67,7 +67,7 @@ func explainSettings(p *policy.Explanation) (settings []console.ExplainedSetting
 
 // sharedLimits returns the limits that all destinations share.
 func sharedLimits(cfg *config.Config, report *config.Report, l master.Limits) []console.ExplainedSetting {
-	const defaultWait = "blocks for 10s, unlimited if asynchronous"
+	const defaultWait = "blocks until there is space"
 	wait := defaultWait
 	if l.SendTimeout < 0 {
 		wait = "fails immediately"

@@ -71,16 +71,18 @@ type blockedSend struct {
 	failed  bool // the send was refused, or its connection ended
 }
 
-// defaultSendTimeout applies without a Limits.SendTimeout, to a send whose client learns of the failure.
-const defaultSendTimeout = 10 * time.Second
+// toolSendTimeout applies without a Limits.SendTimeout, to an operator's request or a bridge that learns of the failure.
+const toolSendTimeout = 10 * time.Second
 
-// timeoutOf returns how long a send may wait for space, or 0 if there is no limit. A timeout destroys the message of a
-// client that expects no answer, so only the configuration can set one.
-func (l *Limits) timeoutOf(kind sendKind) time.Duration {
-	if l.SendTimeout == 0 && kind != unconfirmedSend {
-		return defaultSendTimeout
+// sendTimeout returns how long a send may wait for space, or 0 if there is no limit. An application waits as with ActiveMQ,
+// unless the configuration sets a timeout. It may not expect a refusal, and a listener would dead-letter its own input.
+func (c *localConn) sendTimeout(kind sendKind) time.Duration {
+	configured := c.master.cfg.Limits.SendTimeout
+	application := !c.relaysMessages() && c.Info().Protocol != internalProtocol
+	if configured != 0 || application || kind == unconfirmedSend {
+		return configured
 	}
-	return l.SendTimeout
+	return toolSendTimeout
 }
 
 // ownBlockedBytes is the part of a connection's blocked sends that other connections cannot take; see overBlockedLimit.
@@ -100,7 +102,7 @@ const maxUnbudgeted = 2 * budget.FreeInput
 
 // block registers a blocked request whose first message is s, logs a warning and emits the events.
 func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s *outgoing) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.master)), since: time.Now(), timeout: u.master.cfg.Limits.timeoutOf(s.kind)}
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.master)), since: time.Now(), timeout: c.sendTimeout(s.kind)}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()

@@ -28,7 +28,7 @@ func (c *localConn) Stalled(requests int) {
 
 // passesLimit reports whether a send must enter a full queue to end a deadlock. b is nil before the send has waited.
 func (c *localConn) passesLimit(s *outgoing, o *queueFull, b *blockedSend) bool {
-	if c.master.cfg.Limits.timeoutOf(s.kind) != 0 || !o.policy.ProducerFlowControl {
+	if c.sendTimeout(s.kind) != 0 || !o.policy.ProducerFlowControl {
 		return false
 	}
 	if b != nil && b.used != o.used {

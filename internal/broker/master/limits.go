@@ -19,7 +19,7 @@ type Limits struct {
 	Memory      int64         // bytes of messages in memory; default 64 MiB. It never blocks a persistent send
 	Store       int64         // bytes of the persistent store on disk; default unlimited
 	Temp        int64         // bytes of spilled non-persistent messages on disk; default unlimited
-	SendTimeout time.Duration // how long a limit may block a sender; default 10 s, or forever with Producer.NoReply; negative: fail at once
+	SendTimeout time.Duration // how long a limit may block a sender; default: see sendTimeout; negative: fail at once
 	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together are limited to four times this value, capped at the larger of 128 MiB and this value
 	MessageSize int           // bytes of one message's body; default 100 MiB
 
