@@ -52,8 +52,8 @@ A node keeps its process id, its flags and its environment variables. It reads i
 and runs the program that is now installed under its name, so the command also completes an upgrade.
 
 The command refuses to begin if a node is missing or catching up, or if a node's program does not
-accept its files. Without --force, it also refuses if changed files or the transfer would drop
-messages, or if the cluster has no quorum while one node restarts. A single node simply restarts.
+accept its files. Without --force, it also refuses if changed files, the transfer or a drain would
+drop messages, or if the cluster has no quorum while one node restarts. A single node simply restarts.
 With clients="all", each node is drained first, and a drain that discards messages counts as a problem.`,
 		Args: cobra.NoArgs,
 	}

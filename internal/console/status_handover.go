@@ -22,6 +22,9 @@ type Handover struct {
 
 	// Cut counts the connections that were closed while their clients were still sending.
 	Cut int64 `json:"cut,omitempty"`
+	// Missed counts the messages that arrived during the transfer for clients that cannot resume a temporary queue or
+	// subscription, and that were unacknowledged at their disconnect. Those clients had no backlog.
+	Missed int64 `json:"missed,omitempty"`
 	// Unacknowledged names the Java consumers that were disconnected with unacknowledged messages.
 	Unacknowledged string `json:"unacknowledged,omitempty"`
 	// Lagging names a member that the quorum needs, and that had not caught up when the node stopped.
@@ -36,6 +39,10 @@ type Handover struct {
 func (h *Handover) Warnings() (all []string) {
 	if h.Cut > 0 {
 		all = append(all, fmt.Sprintf("clients that were still sending when they were disconnected: %d; their last asynchronous sends may be lost", h.Cut))
+	}
+	if h.Missed > 0 {
+		all = append(all, fmt.Sprintf("messages that arrived during the transfer, and were in flight to clients that cannot resume a temporary queue or subscription: %d; "+
+			"those clients can miss them, like the messages that are sent until they subscribe again", h.Missed))
 	}
 	if h.Unacknowledged != "" {
 		all = append(all, "these consumers had unacknowledged messages, which the client can reject as duplicates, so that they become dead letters or are discarded: "+h.Unacknowledged)

@@ -113,7 +113,7 @@ func (n *Node) drainOwn(ctx context.Context, undo bool) error {
 	return nil
 }
 
-// checkBacklog returns an error unless the master confirms that a drain would discard no undelivered message.
+// checkBacklog returns an error unless the master confirms that a drain would discard no backlog.
 func (e *edgeRole) checkBacklog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(3*backlogTimeout))
 	defer cancel()

@@ -279,7 +279,7 @@ func TestBacklogOfDrainedClients(t *testing.T) {
 				}
 				l.read() // three receipts and one message
 			}
-			if err := m.Drain(t.Context(), "", false); err == nil || !strings.Contains(err.Error(), "would discard 4 messages") {
+			if err := m.Drain(t.Context(), "", false); err == nil || !strings.Contains(err.Error(), "would discard 6 messages") {
 				t.Errorf("the drain returned %v", err)
 			}
 			expired, cancel := context.WithCancel(t.Context())
@@ -319,9 +319,10 @@ func TestDrainPublishesItsLoss(t *testing.T) {
 			l.write("SEND\ndestination:/topic/t\n\n")
 			l.read()
 		}
-		if err := other.Drain(t.Context(), m.name, false); err != nil {
-			t.Fatal(err)
+		if err := other.Drain(t.Context(), m.name, false); (err != nil) != (unacknowledged > 0) {
+			t.Fatalf("with %d unacknowledged messages, the drain returned %v", unacknowledged, err)
 		}
+		m.edge.Load().setDraining(true) // as if the messages had arrived after the check
 		for _, n := range all {
 			st := n.await("the node is drained", func(st console.Status) bool { return edgeOf(st, m.name) == console.EdgeDrained })
 			if !slices.ContainsFunc(st.Members, func(o console.Member) bool { return o.MemberName == m.name && o.DrainDiscarded == unacknowledged }) {

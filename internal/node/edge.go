@@ -102,7 +102,7 @@ func (e *edgeRole) reconcile(ctx context.Context) (due time.Time) {
 
 // transferHold extends holdClients while the successor of a planned transfer starts. It may have many messages
 // to import, including those that a disconnect would discard. A client of a lagging node must still
-// have time to reconnect within master.Limits.Reconnect, which is 30 seconds.
+// have time to reconnect within the 30 seconds for which the successor promises it its backlog.
 const transferHold = 15 * time.Second
 
 // checkMaster reports whether the current master has admitted the edge. It closes the ports if the

@@ -40,6 +40,11 @@ func (n *Node) CheckRestart(ctx context.Context, force bool) error {
 			return errors.New(loss)
 		}
 	}
+	if e := n.edge.Load(); e != nil && st.Leader != 0 && !e.isDraining() { // the stop drains the node's clients
+		if err := e.checkBacklog(ctx); err != nil {
+			return fmt.Errorf("cannot drain the node without --force: %w", err)
+		}
+	}
 	return nil
 }
 

@@ -179,7 +179,7 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		return
 	}
 	began := time.Now()
-	report, excess, handedOver := f.master.handOver(ctx, request.deadline, request.lossless)
+	report, handedOver := f.master.handOver(ctx, request.deadline, request.lossless)
 	n.depart(began, departure{n.causeOf(request), report.Discarded})
 	if request.byOperator {
 		// The successor must know of the suspension when it first sees this node as its slave.
@@ -197,7 +197,7 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 	}
 	if err == nil {
 		n.recordTransfer(report)
-		if request.lossless && excess > 0 {
+		if request.lossless && report.Discarded > 0 {
 			err = fmt.Errorf("%s %d messages were discarded: %s", outcome, report.Discarded, report.Reason)
 		}
 	} else if handedOver {
@@ -247,7 +247,7 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 		report = f.master.withoutHandover(err)
 	} else {
 		deadline, _ := ctx.Deadline()
-		report, _, _ = f.master.handOver(ctx, deadline, false)
+		report, _ = f.master.handOver(ctx, deadline, false)
 		electing = true
 	}
 	n.depart(began, departure{console.CauseStop, report.Discarded})
@@ -276,11 +276,10 @@ func (n *Node) outlastElection(ctx context.Context) {
 
 // handOver disconnects the clients and writes the volatile state to the log. If it reports true,
 // the broker serves no more and must be stopped.
-// r is nil if this node leads without serving, and nothing then changes. lossless is as in transferRequest, and excess is
-// master.HandoverReport.Excess.
-func (r *masterRole) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, excess int64, begun bool) {
+// r is nil if this node leads without serving, and nothing then changes. lossless is as in transferRequest.
+func (r *masterRole) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, begun bool) {
 	if r == nil {
-		return report, 0, false
+		return report, false
 	}
 	n := r.n
 	available := time.Until(deadline)
@@ -310,10 +309,10 @@ func (r *masterRole) handOver(ctx context.Context, deadline time.Time, lossless 
 			backlogs := r.broker.EdgeBacklogs()
 			late := awaitCatchUp(ctx, n.replica.Status, backlogs)
 			n.edgeBacklogs.Store(&edgeBacklogs{backlogs, late})
-			passed.Messages, passed.Discarded, passed.Excess = passed.Messages-late, passed.Discarded+late, passed.Excess+late
+			passed.Messages, passed.Discarded = passed.Messages-late, passed.Discarded+late
 		}
 		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}
-		report.Cut, report.Unacknowledged, excess = cut, passed.Unacknowledged, passed.Excess
+		report.Cut, report.Unacknowledged, report.Missed = cut, passed.Unacknowledged, passed.Missed
 		if broker.KindOf(err) == broker.KindUnknown {
 			report.Reason = "the log did not confirm the messages in time, and the next master logs whether it has received them: " + err.Error()
 		} else if err != nil {
@@ -329,7 +328,7 @@ func (r *masterRole) handOver(ctx context.Context, deadline time.Time, lossless 
 	} else {
 		step(timing.Timeout(exportTimeout), 3, export)
 	}
-	return report, excess, true
+	return report, true
 }
 
 // whileLeading returns a context that ends when this node no longer leads in r's term.
@@ -391,7 +390,7 @@ func (r *masterRole) beginHandover(ctx context.Context, lossless bool) {
 // passOn hands over the volatile state of a master that cannot serve, although its log works. Even a master whose
 // promotion has failed has the only copy of that state.
 func (r *masterRole) passOn(ctx context.Context) {
-	if report, _, _ := r.handOver(ctx, time.Time{}, false); report != (console.Handover{}) {
+	if report, _ := r.handOver(ctx, time.Time{}, false); report != (console.Handover{}) {
 		r.n.recordTransfer(report)
 	}
 }

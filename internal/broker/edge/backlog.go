@@ -42,7 +42,7 @@ func (e *Edge) Discarded() int64 { return max(e.discarded.Load(), 0) }
 // ResetDiscarded restarts the count of Discarded.
 func (e *Edge) ResetDiscarded() { e.discarded.Store(0) }
 
-// Backlog returns the number of undelivered messages that a planned disconnect of all clients would discard. It first
+// Backlog returns the number of unacknowledged messages that a planned disconnect of all clients would discard. It first
 // gives the consumers the time wait to take them.
 func (e *Edge) Backlog(ctx context.Context, wait time.Duration) (int64, error) {
 	e.mu.Lock()

@@ -251,7 +251,7 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 			}
 			k.Broker.BeginHandover(t.Context(), master.HandoverOptions{})
 			report, err := k.Broker.HandOver(t.Context())
-			if certain := name != "prepared acknowledgement"; err != nil || certain && (report.Discarded != 1 || report.Excess != 1) {
+			if certain := name != "prepared acknowledgement"; err != nil || certain && report.Discarded != 1 {
 				t.Errorf("a forced transfer reports %+v, %v", report, err)
 			}
 		})
@@ -689,7 +689,7 @@ func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 		k.connect(k.b, "").send(nil, stored(topic("in.flight"), "n"))
 		k.Broker.BeginHandover(t.Context(), master.HandoverOptions{})
 		began := time.Now()
-		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Excess != 2 || time.Since(began) < 2*time.Second {
+		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Discarded != 2 || time.Since(began) < 2*time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(began), report, err)
 		}
 	})

@@ -41,7 +41,6 @@ type HandoverReport struct {
 	Temporary     int   // temporary destinations that were passed on
 	Subscriptions int   // non-durable topic subscriptions that were passed on
 	Discarded     int64 // messages that were not passed on; see ledger.NotHandedOver
-	Excess        int64 // equals Discarded, and fails an unforced transfer
 	Missed        int64 // messages that arrived during the transfer, for a client that had kept up and cannot resume them
 
 	// Unacknowledged names the consumers that were disconnected with unacknowledged messages, and whose
@@ -262,7 +261,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	}
 	ms.handover.passed.Store(report.Messages)
 	report.Discarded += int64(ms.accounts.totals.Balance(0).Count(ledger.NotHandedOver))
-	report.Excess, report.Missed = report.Discarded, ms.handover.missed.Load()
+	report.Missed = ms.handover.missed.Load()
 	report.Unacknowledged = ms.handover.unacknowledgedConsumers()
 	return report, err
 }

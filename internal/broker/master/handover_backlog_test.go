@@ -46,7 +46,7 @@ func TestUnacknowledgedMessagesCountEverywhere(t *testing.T) {
 			t.Errorf("a single check gives %v, and the watch %v", complete, watched)
 		}
 		r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true})
-		if report := r.finishHandover(c); report != (HandoverReport{Discarded: 1, Excess: 1}) {
+		if report := r.finishHandover(c); report != (HandoverReport{Discarded: 1}) {
 			t.Errorf("got %+v", report)
 		}
 	})

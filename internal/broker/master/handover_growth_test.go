@@ -170,13 +170,13 @@ func TestPurgedDeliveryHidesNoDiscardedMessage(t *testing.T) {
 	r.must(r.b.Purge(t.Context(), "q"))
 	a.sendVolatile(q, "discarded")
 	report, err := r.b.HandOver(t.Context()) // the consumer stays connected, as it does on an edge
-	if err != nil || report != (HandoverReport{Discarded: 1, Excess: 1}) {
+	if err != nil || report != (HandoverReport{Discarded: 1}) {
 		t.Errorf("got %+v, %v", report, err)
 	}
 }
 
 // The check before an unforced transfer cannot see a later prepare, so the report must fail the transfer.
-func TestPrepareAfterTheCheckIsExcess(t *testing.T) {
+func TestPrepareAfterTheCheckCountsAsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		a, q := r.connect(""), queueNamed("q")
@@ -189,8 +189,8 @@ func TestPrepareAfterTheCheckIsExcess(t *testing.T) {
 		}
 		r.must(errorOf(a.prepare(branchName)))
 		r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true})
-		if report := r.export(); report.Discarded != 1 || report.Excess != 1 {
-			t.Errorf("got %+v, want one discarded message that is excess", report)
+		if report := r.export(); report.Discarded != 1 {
+			t.Errorf("got %+v, want one discarded message", report)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func (rl *relay) backlog(wait time.Duration) (int64, error) {
 	for end := time.Now().Add(wait); ; {
 		var total int64
 		for box, goal := range goals {
-			if n := box.waitingVolatile(0); n > 0 && !box.hasPassed(goal) && !box.deleted.Load() {
+			if n := box.stats.volatile.Load(); n > 0 && !box.hasPassed(goal) && !box.deleted.Load() {
 				total += n
 			} else {
 				delete(goals, box)
