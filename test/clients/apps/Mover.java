@@ -117,17 +117,22 @@ public class Mover {
         MessageConsumer in = receiving.createConsumer(receiving.createQueue("xa.in"));
         XASession sending = factory.createXAConnection().createXASession();
         MessageProducer out = sending.createProducer(sending.createQueue("xa.out"));
-        var manager = TransactionManager.transactionManager();
         XAResource first = (senderFirst ? sending : receiving).getXAResource();
         XAResource second = (senderFirst ? receiving : sending).getXAResource();
-        for (int idle = 0; idle < 2; ) {
+        for (int idle = 0; idle < 5; ) { // the broker needs four seconds to close a consumer that has stopped acknowledging
             TransactionManager.transactionManager().begin();
             enlist(new Gate(1));
             enlist(first);
             enlist(new Gate(2));
             enlist(second);
             enlist(new Gate(3));
-            Message m = in.receive(1000);
+            Message m = null;
+            try {
+                m = in.receive(1000);
+            } catch (javax.jms.IllegalStateException closed) {
+                in = receiving.createConsumer(receiving.createQueue("xa.in"));
+                idle = 0;
+            }
             if (m == null) {
                 TransactionManager.transactionManager().rollback();
                 idle++;
