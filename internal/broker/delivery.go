@@ -18,7 +18,7 @@ type Delivery struct {
 	Destination     message.Destination // the queue or topic that delivers the message; Message may have been sent to another destination
 	At              int64               // time of the dispatch, in milliseconds since 1970
 	RedeliveryDelay time.Duration       // length of the message's last redelivery delay; 0 if the broker has never delayed it
-	Count           uint32              // failed deliveries before this one
+	Count           uint32              // failed deliveries before this one, and repeated losses of its consumer
 	First           bool                // the consumer's first message of this group (JMSXGroupFirstForConsumer)
 	Redelivered     bool                // the message may have been delivered before
 	Inherited       bool                // only an earlier master or another broker may have delivered the message, and no delivery has failed

@@ -38,7 +38,7 @@ func (s *subscription) newDelivery(fields broker.Delivery) *delivery {
 
 // deliveryFor returns the delivery of an entry to the consumer. The caller sets its message and destination.
 func (l *source) deliveryFor(e *queue.Entry, now int64) *delivery {
-	d := l.sub.newDelivery(broker.Delivery{Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, Pinned: e.Pinned, At: now})
+	d := l.sub.newDelivery(broker.Delivery{Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.ReportedCount(), Pinned: e.Pinned, At: now})
 	d.source, d.entry = l, e
 	if m := l.box.machine; m != nil && m.Searching() {
 		d.searched, d.probed = true, m.Probed(e)

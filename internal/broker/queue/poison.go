@@ -39,6 +39,9 @@ const (
 	// lossesBeforeDelay replaces the limit of a queue that has a redelivery delay and no limit.
 	lossesBeforeDelay = 6
 
+	// maxReportedLosses is the highest count at which a Java client with default settings does not reject a message.
+	maxReportedLosses = 6
+
 	// maxWitnesses bounds the client addresses that a machine remembers.
 	maxWitnesses = 1024
 )
@@ -133,6 +136,15 @@ func (e *Entry) Losses() int {
 		return 0
 	}
 	return e.lost.losses
+}
+
+// ReportedCount returns the number of earlier deliveries that a consumer is told of. It includes repeated losses, because
+// applications use the count to skip a message that crashes them. Losses never raise it above maxReportedLosses.
+func (e *Entry) ReportedCount() uint32 {
+	if e.Losses() < 2 { // the redelivered flag shows a single loss
+		return e.Count
+	}
+	return max(e.Count, min(e.Count+uint32(e.Losses()), maxReportedLosses))
 }
 
 // InheritLosses continues the search of another machine, in which e has had n > 0 losses. It must be called before the entry
