@@ -33,6 +33,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 const (
@@ -141,16 +143,9 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 	if c.reserveInput() != nil {
 		return 0, net.ErrClosed
 	}
-	if c.Silence > 0 {
-		c.lock.Lock()
-		if !c.linger {
-			_ = c.conn.SetReadDeadline(time.Now().Add(c.Silence))
-		}
-		c.lock.Unlock()
-	}
 	c.departure.reads.Add(1)
 	defer c.departure.reads.Add(1)
-	n, err := c.conn.Read(p)
+	n, err := c.readUnlessSilent(p)
 	c.memory.count(p[:n], err)
 	if err != nil && err != io.EOF {
 		c.lock.Lock()
@@ -158,6 +153,21 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 		c.lock.Unlock()
 	}
 	return n, err
+}
+
+// readUnlessSilent applies Silence. A pause of this process does not count against the client.
+func (c *Conn[T]) readUnlessSilent(p []byte) (int, error) {
+	if c.Silence == 0 {
+		return c.conn.Read(p)
+	}
+	return timing.UnlessSilent(c.Silence, func(deadline time.Time) (int, error) {
+		c.lock.Lock()
+		if !c.linger {
+			_ = c.conn.SetReadDeadline(deadline)
+		}
+		c.lock.Unlock()
+		return c.conn.Read(p)
+	})
 }
 
 // WaitForWriter blocks while at least limit responses are pending, or their texts are too long. It reports whether
