@@ -29,9 +29,9 @@ public record JmsStreams(String name, boolean spring, boolean topic) implements 
         String urls = nodes.replaceAll("[^,]+", spring ? "tcp://$0" : "amqp://$0");
         if (spring) {
             // example: ActiveMQ's Java client and Spring
-            // urls is "tcp://node1:61616,tcp://node2:61616,tcp://node3:61616"; with ssl://, also set nested.soTimeout=7000
-            var factory = new ActiveMQConnectionFactory("failover:(" + urls + ")?maxReconnectDelay=1000"
-                + "&nested.connectionTimeout=2000&nested.wireFormat.maxInactivityDurationInitalDelay=2000");
+            // urls is "tcp://node1:61616,tcp://node2:61616,tcp://node3:61616"; with ssl://, add soTimeout=7000 to the timeouts
+            var timeouts = "?connectionTimeout=2000&wireFormat.maxInactivityDurationInitalDelay=2000";
+            var factory = new ActiveMQConnectionFactory("failover:(" + urls.replace(",", timeouts + ",") + timeouts + ")?maxReconnectDelay=1000");
             // end of example
             return factory;
         }
