@@ -78,8 +78,8 @@ func (w *worker) liveFor(n int, kills func(job string) bool) (crashed bool) {
 	for ; n > 0; n-- {
 		select {
 		case d := <-c.got:
-			if time.Sleep(10 * time.Millisecond); d.Count != 0 {
-				c.t.Errorf("job %s has %d failed deliveries, which would use up its retries", bodyOf(d), d.Count)
+			if time.Sleep(10 * time.Millisecond); d.Count > 6 {
+				c.t.Errorf("job %s has the count %d, at which a Java client rejects it", bodyOf(d), d.Count)
 			}
 			if kills(bodyOf(d)) {
 				return true

@@ -226,7 +226,7 @@ func TestQueueLimitAtEveryEntrance(t *testing.T) {
 		},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, limitedTo3(func(*policy.Policy) {}))
+			r := newRig(t, func(c *Config) { limitedTo3(func(*policy.Policy) {})(c); c.Limits.SendTimeout = time.Second })
 			test(t, r, r.connect(""))
 		})
 	}
@@ -558,6 +558,7 @@ func TestReplacingCommitAtTheByteLimit(t *testing.T) {
 		simulate(t, fmt.Sprint("persistent ", m.Persistent), func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.Policies = defaultEntry(func(p *policy.Policy) { p.QueueBytes = int64(size) }).Policies
+				c.Limits.SendTimeout = time.Second
 			})
 			c := r.connect("")
 			c.send(m, nil)

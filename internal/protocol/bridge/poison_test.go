@@ -86,7 +86,7 @@ func TestPoisonMessageKeepsItsLossesAcrossABridge(t *testing.T) {
 					side.awaitDepth("queue://q", 2)
 				}
 				d := side.crash("q")
-				if d.Count != 0 || strings.Contains(fmt.Sprint(d.Message.Properties), "quorate-lost") {
+				if crashes > 1 && d.Count != min(crashes, 6) || strings.Contains(fmt.Sprint(d.Message.Properties), "quorate-lost") {
 					t.Fatalf("after %d crashes, the count is %d and the properties are %v", crashes, d.Count, d.Message.Properties)
 				}
 			}

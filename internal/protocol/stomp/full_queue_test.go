@@ -14,10 +14,12 @@ import (
 )
 
 // fillQueue returns a server whose queue q is full with the message "1".
-func fillQueue(t *testing.T) *testServer {
+func fillQueue(t *testing.T) *testServer { return fillQueueWithTimeout(t, 0) }
+
+func fillQueueWithTimeout(t *testing.T, sendTimeout time.Duration) *testServer {
 	p := policy.Default()
 	p.QueueMessages = 1
-	h := &testServer{t: t, log: solo.Start(t, master.Config{Policies: policy.Set{Default: &policy.Entry{Policy: p}}})}
+	h := &testServer{t: t, log: solo.Start(t, master.Config{Limits: master.Limits{SendTimeout: sendTimeout}, Policies: policy.Set{Default: &policy.Entry{Policy: p}}})}
 	h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, h.log.Clients(), h.opt) })
 	c := h.login()
 	c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:1\n\n1^@")
@@ -25,9 +27,22 @@ func fillQueue(t *testing.T) *testServer {
 	return h
 }
 
+// As with ActiveMQ, an application gets no error at a full queue.
+func TestSendWaitsUntilThereIsSpace(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := fillQueue(t)
+		c, reader := h.login(), h.login()
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:2\n\n2^@")
+		time.Sleep(5 * time.Minute)
+		reader.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		reader.want("MESSAGE")
+		c.want("RECEIPT")
+	})
+}
+
 func TestDisconnectWaitsForABlockedSend(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		c := fillQueue(t).login()
+		c := fillQueueWithTimeout(t, 10*time.Second).login()
 		c.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
 		c.want("MESSAGE")
 		c.send("UNSUBSCRIBE\nid:1\n\n^@SEND\ndestination:/queue/q\npersistent:true\nreceipt:2\n\n2^@")
@@ -62,7 +77,7 @@ func TestSubscribeBehindABlockedSendHoldsNoMessages(t *testing.T) {
 
 func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		h := fillQueue(t)
+		h := fillQueueWithTimeout(t, 10*time.Second)
 		c, r := h.login(), h.login()
 		commit := func(body string) string {
 			return "BEGIN\ntransaction:t\n\n^@SEND\ndestination:/queue/q\npersistent:true\ntransaction:t\n\n" + body + "^@COMMIT\ntransaction:t\nreceipt:c\n\n^@"
@@ -80,7 +95,7 @@ func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
 	})
 }
 
-// Each result blocks for longer than the send timeout, and the later ones only after the worker has left.
+// Each result blocks for a minute, and the later ones only after the worker has left.
 func TestBlockedResultsOutliveTheirWorker(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		h := fillQueue(t)
