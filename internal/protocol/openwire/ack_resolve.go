@@ -19,7 +19,6 @@ type ackState struct {
 	confirms   atomic.Bool   // see consumesOutsideBranch
 	mode       atomic.Int32  // an ackMode
 	rangeIn    atomic.Int64  // the number of the latest local transaction with a range; see openRollbacks
-	answers    atomic.Int64  // the acknowledgements that noteLocalAck has recorded
 
 	scratch   []broker.Unacked    // reused by consumer.unacked
 	ambiguous map[uint64]struct{} // deliveries that an ambiguous range may have covered

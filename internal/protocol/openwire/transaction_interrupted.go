@@ -13,7 +13,6 @@ import (
 const (
 	rollbackGrace  = time.Second      // time after a rollback in which its thread may still be working on the session
 	recoveryPeriod = 10 * time.Second // time after a reconnect in which a listener container recovers from failed commits
-	interruptWait  = 10 * time.Second // time for the consumer of an interrupted rollback to show that it is still read
 )
 
 // openRollbacks detects a Java session that sends while another thread is rolling it back. Spring closes its shared
@@ -33,7 +32,7 @@ const (
 //
 // The last two cases also fail a transaction that only sends, directly after the application's own rollback.
 //
-// The new transaction makes the client skip the close of the consumer. The broker closes it if it stays silent for interruptWait.
+// The new transaction makes the client skip the close of the consumer; see leaks.
 type openRollbacks struct {
 	count atomic.Int32 // len(all)
 
@@ -47,9 +46,8 @@ type openRollback struct {
 	newest     int64     // the number of the session's newest consumer at that time
 	expires    time.Time // zero while the broker waits for a report, or has not answered
 
-	sent    bool  // the session has sent a message meanwhile
-	tx      int64 // the number of that message's transaction
-	answers int64 // ackState.answers at that send
+	sent bool  // the session has sent a message meanwhile
+	tx   int64 // the number of that message's transaction
 }
 
 // hasLapsed reports whether the rollback of k has ended without a send.
@@ -131,7 +129,6 @@ func (k *consumer) noteLocalAck(a *wire.MessageAck) {
 	if a.AckType == wire.AckDelivered || a.AckType == wire.AckExpired || rejectsDuplicate(a) {
 		return
 	}
-	k.acks.answers.Add(1)
 	id, local := a.TransactionID.(*wire.LocalTransactionID)
 	if local && a.AckType == wire.AckStandard {
 		k.acks.rangeIn.Store(id.Value)
@@ -162,9 +159,9 @@ func (c *connection) noteLocalSend(m *wire.Message) {
 	if !local || m.ProducerID == nil {
 		return
 	}
-	c.rollbacks.inSession(m.ProducerID.SessionID, func(k *consumer, r *openRollback) bool {
+	c.rollbacks.inSession(m.ProducerID.SessionID, func(_ *consumer, r *openRollback) bool {
 		if !r.sent {
-			r.sent, r.tx, r.answers = true, id.Value, k.acks.answers.Load()
+			r.sent, r.tx = true, id.Value
 		}
 		return false
 	})
@@ -172,23 +169,10 @@ func (c *connection) noteLocalSend(m *wire.Message) {
 
 // takeInterrupted reports whether a transaction that is ending has a send from an open rollback.
 func (c *connection) takeInterrupted(l *sessionQueue, id *wire.LocalTransactionID) (interrupted bool) {
-	c.rollbacks.inSession(l.number, func(k *consumer, r *openRollback) bool {
-		if !r.sent || r.tx != id.Value {
-			return false
-		}
-		interrupted = true
-		time.AfterFunc(interruptWait, func() { k.closeIfLeaked(r.answers) })
-		return true
+	c.rollbacks.inSession(l.number, func(_ *consumer, r *openRollback) bool {
+		sentHere := r.sent && r.tx == id.Value
+		interrupted = interrupted || sentHere
+		return sentHere
 	})
 	return interrupted
-}
-
-// closeIfLeaked asks the client to close a consumer that holds messages, and still has the given number of answers.
-func (k *consumer) closeIfLeaked(answers int64) {
-	gone := k.closed.Load() || k.c.Turns.Closed()
-	if !gone && k.acks.answers.Load() == answers && k.holdsDeliveries() {
-		k.c.opt.Logger.Warn("Closing a consumer whose rollback another thread has interrupted: a connection pool has probably leaked it",
-			"consumer", k.id.String(), "destination", k.from.String(), "remote", k.c.remote)
-		k.c.askToClose(&k.id, toDestination(k.from))
-	}
 }

@@ -29,21 +29,21 @@ func TestSendDuringARollback(t *testing.T) {
 	nothing := func(*peer, *wire.MessageDispatch) {}
 	report := func(p *peer, d *wire.MessageDispatch) { p.mustSucceed(ack(wire.AckRedelivered, d)) }
 	for name, c := range map[string]struct {
-		version        string
-		before, after  func(*peer, *wire.MessageDispatch) // the send
-		session        int64
-		commits, leaks bool
+		version       string
+		before, after func(*peer, *wire.MessageDispatch) // the send
+		session       int64
+		commits       bool
 	}{
-		"no report":                {"6.3.3", nothing, nothing, 1, false, true},
-		"a late report":            {"6.3.3", nothing, report, 1, false, false},
-		"a report":                 {"6.3.3", report, nothing, 1, true, false},
-		"another session":          {"6.3.3", nothing, nothing, 2, true, false},
-		"a client without reports": {"5.15.16", nothing, nothing, 1, true, false},
+		"no report":                {"6.3.3", nothing, nothing, 1, false},
+		"a late report":            {"6.3.3", nothing, report, 1, false},
+		"a report":                 {"6.3.3", report, nothing, 1, true},
+		"another session":          {"6.3.3", nothing, nothing, 2, true},
+		"a client without reports": {"5.15.16", nothing, nothing, 1, true},
 		"the next user of the session": {"6.3.3", nothing, func(p *peer, _ *wire.MessageDispatch) {
 			p.send("other", "2")
 			p.consume("other", 2, 1)
 			p.ackEach(2, p.receive("2")...)
-		}, 1, false, true},
+		}, 1, false},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, master.Config{}, Options{})
@@ -62,10 +62,6 @@ func TestSendDuringARollback(t *testing.T) {
 			}
 			if p.beginWithSend(3, c.session); !p.commits(3) {
 				t.Error("the following transaction has failed")
-			}
-			time.Sleep(2 * interruptWait)
-			if _, closes := p.request(&wire.SessionInfo{}).(*wire.ConsumerControl); closes != c.leaks {
-				t.Errorf("the consumer is closed: %v, want %v", closes, c.leaks)
 			}
 		})
 	}
