@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"slices"
 	"time"
 
 	wire "github.com/quorate/quorate/internal/codec/openwire"
@@ -19,7 +20,7 @@ const (
 // A slow consumer is just as silent, but a transacted session sends a Begin as soon as the application receives a message.
 // A consumer of a reconnected client is therefore leaked if all of these hold:
 //
-//  1. It has held the same message for leakRounds.
+//  1. It has held the same message for leakRounds. A round in which its session works on another queue does not count.
 //  2. It has answered nothing on this connection, or its session has since gained a consumer and ended a transaction.
 //     A consumer that only pauses, for example in a redelivery delay, does not lose its session to another.
 //  3. No transaction that its session may have begun in those rounds is open. A Begin names no session, and the same race
@@ -153,11 +154,12 @@ func (c *connection) closeLeaked() {
 		if k.mayLeak() && (answered == 0 || replaced) {
 			held = k.oldestHeld()
 		}
-		if l.rounds++; held != l.held || held == 0 {
+		if held != l.held || held == 0 {
 			l.held, l.rounds = held, 0
-		}
-		if l.rounds == leakRounds {
-			l.due = s.now
+		} else if !k.waitsForItsSession() {
+			if l.rounds++; l.rounds == leakRounds {
+				l.due = s.now
+			}
 		}
 		if l.rounds >= leakRounds && s.acked[k.selection()] > held && !s.hasOpen(session.ended, l.due) {
 			l.rounds = 0
@@ -166,6 +168,13 @@ func (c *connection) closeLeaked() {
 			c.askToClose(&k.id, toDestination(k.from))
 		}
 	}
+}
+
+// waitsForItsSession reports whether a consumer of another selection in the same session has messages. The session's only
+// thread may take those first.
+func (k *consumer) waitsForItsSession() bool {
+	session := wire.SessionID{ConnectionID: k.id.ConnectionID, Value: k.id.SessionID}
+	return slices.ContainsFunc(k.c.consumersOf(&session), func(o *consumer) bool { return o.selection() != k.selection() && o.oldestHeld() != 0 })
 }
 
 // hasOpen reports whether a transaction that began between two moments is open.

@@ -62,7 +62,6 @@ func (k *consumer) joinRivals() {
 // askToPull sets the client's prefetch to 0. The caller holds k.calls.
 func (k *consumer) askToPull() {
 	k.rival.asked = true
-	k.doubtsOldCopies.Store(true)
 	k.c.send(&wire.ConsumerControl{ConsumerID: &k.id, Destination: toDestination(k.from)})
 }
 

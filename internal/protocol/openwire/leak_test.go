@@ -104,6 +104,12 @@ func TestSlowConsumerIsNotClosed(t *testing.T) {
 	}{
 		"it works in a transaction":           {act: func(s *leakScene) { s.step(2, wire.Begin); s.commit() }},
 		"it works after its session's commit": {act: func(s *leakScene) { s.commit(); s.reuseSession(); s.step(4, wire.Begin) }},
+		"its session works on another queue": {act: func(s *leakScene) {
+			s.commit()
+			s.reuseSession()
+			s.send("other", "4")
+			s.receive("4")
+		}},
 		"its session waits for a reply": {act: func(s *leakScene) {
 			s.mustSucceed(ack(wire.AckDelivered, s.held))
 			s.consume("replies", 2, 1)
@@ -230,5 +236,30 @@ func TestRepeatedPullIsNotAnswered(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		p.send("q", "m")
 		p.receive("m")
+	})
+}
+
+// A consumer that was asked to pull can still acknowledge a message of the earlier connection.
+func TestRivalAcknowledgesAnOldCopy(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, master.Config{}, Options{})
+		info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 1000}
+		p := login(t, address, "c", failover(false))
+		p.send("q", "1")
+		p.mustSucceed(info)
+		old := p.receive("1")
+		n.Failover()
+		other := login(t, address, "other") // delays the redelivery
+		id := other.consume("q", 1, 1)
+		other.receive("1+")
+		p = login(t, address, "c", failover(true))
+		p.consume("q", 1, 1000)
+		p.requestControl(info)
+		p.expectPrefetches(map[wire.ConsumerID]int32{*info.ConsumerID: 1000})
+		p.mustSucceed(ack(wire.AckStandard, old...))
+		other.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+		p.mustSucceed(duplicateAck(p.receive("1+")[0]))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+		other.closeAndExpect(id)
 	})
 }
