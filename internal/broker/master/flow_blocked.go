@@ -61,7 +61,7 @@ type blockedSend struct {
 	why     blockReason
 	first   string // the initial reason, for BlockedStats
 	since   time.Time
-	timer   *time.Timer   // runs for timeout, if that is positive
+	timer   *time.Timer   // runs for timeout if that is positive, or until the next check for a disconnect
 	timeout time.Duration // 0: no limit; negative: the send fails without waiting
 	size    int64         // its part of the blockedBytes of u and c
 	used    volume        // of the full queue; see passesLimit
@@ -72,6 +72,7 @@ type blockedSend struct {
 }
 
 // toolSendTimeout applies without a Limits.SendTimeout, to an operator's request or a bridge that learns of the failure.
+// It also ends a send whose application has disconnected instead of waiting for the answer, because that application repeats the send.
 const toolSendTimeout = 10 * time.Second
 
 // sendTimeout returns how long a send may wait for space, or 0 if there is no limit. An application waits as with ActiveMQ,
@@ -115,6 +116,8 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 	}
 	if b.timeout > 0 {
 		b.timer = time.NewTimer(b.timeout)
+	} else if b.timeout == 0 && s.kind != unconfirmedSend {
+		b.timer = time.NewTimer(toolSendTimeout)
 	}
 	if u.blockedCount.Add(1) == 1 {
 		select {
@@ -152,6 +155,10 @@ func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) erro
 	case <-other:
 		return nil
 	case <-expired:
+		if b.timeout == 0 && !b.c.left.Load() {
+			b.timer.Reset(toolSendTimeout)
+			return nil
+		}
 		return b.refuse()
 	case <-ctx.Done():
 		b.failed = true

@@ -40,6 +40,24 @@ func TestSendWaitsUntilThereIsSpace(t *testing.T) {
 	})
 }
 
+// A client that has given up waiting for its receipt sends the message again.
+func TestBlockedSendEndsWithoutItsClient(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := fillQueue(t)
+		c, reader := h.login(), h.login()
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:2\n\nabandoned^@")
+		time.Sleep(time.Minute)
+		c.Close()
+		time.Sleep(15 * time.Second)
+		reader.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		reader.want("MESSAGE")
+		reader.send("SEND\ndestination:/queue/q\npersistent:true\n\nrepeated^@")
+		if got := string(reader.want("MESSAGE").Body); got != "repeated" {
+			t.Errorf("received %q, want the repeated message", got)
+		}
+	})
+}
+
 func TestDisconnectWaitsForABlockedSend(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		c := fillQueueWithTimeout(t, 10*time.Second).login()
