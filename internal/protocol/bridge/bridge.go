@@ -39,7 +39,6 @@ import (
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/client/endpoint"
-	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -186,15 +185,6 @@ func (f *Far) connect(ctx context.Context, address string) (net.Conn, error) {
 		return f.dial(ctx, address)
 	}
 	return endpoint.Connect(ctx, &f.Target, address, nil)
-}
-
-// inactivity returns peer.Options.Inactivity for the remote broker. A cluster offers a short time, which helps only a bridge
-// that has another address to try.
-func (f *Far) inactivity() time.Duration {
-	if len(f.Target.Addresses) > 1 {
-		return f.Target.Inactivity
-	}
-	return cmp.Or(f.Target.Inactivity, wire.DefaultInactivity)
 }
 
 // A State is the status of a bridge, as shown to operators.

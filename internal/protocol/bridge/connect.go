@@ -215,7 +215,7 @@ func (n *Near) brokerInfo() *wire.BrokerInfo {
 // login opens the two connections of a flow.
 func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	t, inward := f.terms, f.inward
-	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.inactivity(), Broker: b.near.brokerInfo(),
+	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.brokerInfo(),
 		Budget: b.near.Budget, Stage: budget.Fetch,
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
 	queues, here := t.queuesProperty(), b.near.neighbour()

@@ -5,10 +5,8 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/client/endpoint"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
@@ -116,19 +114,4 @@ func TestRepliesToALostRequesterLeaveTheMirror(t *testing.T) {
 	source.awaitConsumers("queue://later", 1) // the bridge has read the earlier advisories
 	source.send(source.client(), "/remote-temp-queue/"+replies.Name, "reply")
 	source.await("an empty mirror", func() bool { return source.Broker.VolatileMessages() == 0 })
-}
-
-func TestBridgeHurriesOnlyToAnotherAddress(t *testing.T) {
-	for _, c := range []struct {
-		target endpoint.Target
-		want   time.Duration
-	}{
-		{endpoint.Target{Addresses: []string{"a"}}, wire.DefaultInactivity},
-		{endpoint.Target{Addresses: []string{"a"}, Inactivity: time.Second}, time.Second},
-		{endpoint.Target{Addresses: []string{"a", "b"}}, 0}, // the remote broker's offer applies
-	} {
-		if got := (&Far{Target: c.target}).inactivity(); got != c.want {
-			t.Errorf("%+v: got %v, want %v", c.target, got, c.want)
-		}
-	}
 }
