@@ -23,6 +23,8 @@ type disturbance struct {
 	apply    func(*scene)
 	proxied  bool
 	elements string // of <broker>
+
+	silencesMaster bool // a cluster replaces its master, although that has closed no connection
 }
 
 // A nature says what a disturbance does to the connections of the applications.
@@ -36,7 +38,7 @@ const (
 
 var (
 	masterKilled    = disturbance{name: "kill", nature: outage, apply: (*scene).killMaster}
-	masterFrozen    = disturbance{name: "freeze", nature: outage, apply: (*scene).freezeMaster}
+	masterFrozen    = disturbance{name: "freeze", nature: outage, apply: (*scene).freezeMaster, silencesMaster: true}
 	masterRestarted = disturbance{name: "restart", nature: outage, apply: (*scene).restartMaster}
 )
 
@@ -44,8 +46,8 @@ var disturbances = []disturbance{
 	stall(3, delay),
 	stall(9, silence),
 	stall(25, silence),
-	{name: "pause", nature: silence, apply: (*scene).pauseMaster},
-	{name: "flush", nature: silence, apply: (*scene).delayFlush},
+	{name: "pause", nature: silence, apply: (*scene).pauseMaster, silencesMaster: true},
+	{name: "flush", nature: silence, apply: (*scene).delayFlush, silencesMaster: true},
 	{name: "crash", nature: outage, apply: (*scene).crashRepeatedly},
 	{name: "full", nature: delay, apply: (*scene).fillStore, elements: smallStore},
 	masterKilled,

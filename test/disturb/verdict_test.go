@@ -17,7 +17,8 @@ const (
 
 const knownReason = `A client of three nodes is told to leave a silent master within seconds, and the cluster replaces such a master.
 A long stall, a pause or a slow flush therefore ends connections that ActiveMQ keeps. The application may see the exceptions
-and repeats of one reconnect. With tcp://, its ordinary subscription and its temporary queue end with the connection.`
+and repeats of one reconnect. With tcp://, its ordinary subscription and its temporary queue end with the connection.
+Any ordinary subscription misses what a new master confirms before the subscriber has moved there.`
 
 // A tolerance is the amount by which a cell may exceed ActiveMQ's. There is none for dead letters, for stuck messages,
 // or for the loss of a message that a queue or a durable subscription should keep.
@@ -47,6 +48,10 @@ func reconnect(a application) tolerance {
 
 // judge defines "worse". It also names the measures that exceed ActiveMQ's.
 func judge(d disturbance, p product, a application, ours, theirs cell) (verdict, string) {
+	if a.role == requester { // Quorate keeps a reply without a requester as a dead letter, and ActiveMQ refuses it
+		ours.lost, ours.dead = ours.lost+ours.dead, 0
+		theirs.lost, theirs.dead = theirs.lost+theirs.dead, 0
+	}
 	var chance tolerance
 	if d.nature == outage {
 		chance = reconnect(a)
@@ -55,9 +60,10 @@ func judge(d disturbance, p product, a application, ours, theirs cell) (verdict,
 	if excess == "" {
 		return asGood, ""
 	}
-	if d.nature == silence && p.nodes > 1 {
+	if bySilence := d.nature == silence || d.silencesMaster; bySilence && p.nodes > 1 {
 		designed := reconnect(a)
-		if designed.lost = 0; a.dialect == tcp && a.volatile() {
+		endsWithConnection, endsWithMaster := a.dialect == tcp && a.volatile(), d.silencesMaster && a.role == subscriber
+		if designed.lost = 0; endsWithConnection || endsWithMaster {
 			designed.lost = ours.lost
 		}
 		if ours.exceeds(theirs, designed) == "" {
@@ -91,6 +97,7 @@ func TestJudge(t *testing.T) {
 	var (
 		queue    = application{dialect: failover, role: queueConsumer}
 		topic    = application{dialect: failover, role: subscriber}
+		request  = application{dialect: failover, role: requester}
 		tcpQueue = application{dialect: tcp, role: queueConsumer}
 		tcpTopic = application{dialect: tcp, role: subscriber}
 	)
@@ -108,6 +115,8 @@ func TestJudge(t *testing.T) {
 		"a kill leaves one dead letter more":    {outage, oneNode, queue, cell{dead: 3}, cell{dead: 2}, worse},
 		"a kill leaves one message stuck":       {outage, oneNode, queue, cell{stuck: 1}, cell{}, worse},
 		"a subscriber returns after its sender": {outage, oneNode, topic, cell{lost: 5}, cell{lost: 1}, asGood},
+		"a reply is dead instead of lost":       {outage, oneNode, request, cell{dead: 4}, cell{lost: 4}, asGood},
+		"a reply is dead instead of delivered":  {silence, threeNodes, request, cell{dead: 1}, cell{}, worse},
 		"a stall loses one message of a topic":  {silence, threeNodes, topic, cell{lost: 1}, cell{}, worse},
 		"one node drops a client":               {silence, oneNode, tcpQueue, cell{exceptions: 1}, cell{}, worse},
 		"three nodes drop a client":             {silence, threeNodes, tcpTopic, cell{lost: 90, exceptions: 1}, cell{}, known},
