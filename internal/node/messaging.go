@@ -45,7 +45,7 @@ func brokerLimits(cfg *config.Config) master.Limits {
 	l := master.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
 	l.Quotas, l.Handover = &quotas, cmp.Or(u.Handover, -1)
 	if cfg.MemoryLimit > 0 {
-		l.Budget = budget.New(cfg.MemoryLimit)
+		l.Budget = budget.NewOfSize(cfg.MemoryLimit, limits.ClientMemory(cfg.MemoryLimit, cfg.GrantedMemory()))
 		l.Budget.LimitMessages(cfg.LargestFrame())
 	}
 	if u.FailIfNoSpace {

@@ -1,9 +1,14 @@
-// Package budget bounds the memory of a node's work on large messages: receiving, delivering, browsing, inflating,
-// converting, moving and forwarding them.
+// Package budget has the one sum of memory from which a node pays for whatever grows with its clients.
 //
-// All such work draws on one pool. A single message may need more than the pool has, so each Stage
-// also has one overdraft, which work that does not fit takes in turns. The total is therefore at most
-// the pool and one message for each stage. Work that fits never waits behind work that does not.
+// Each holder, such as a connection, has an Account. One rule limits them all: an account may hold three times the memory
+// that is still free. A holder that has reached its limit waits or is refused, and the others go on.
+//
+// # Large messages
+//
+// Receiving, delivering, browsing, inflating, converting, moving and forwarding a large message takes a Hold. All holds
+// share one account. A single message may need more than that has, so each Stage also has one overdraft, which work that
+// does not fit takes in turns. The total is therefore at most the budget and one message for each stage. Work that fits
+// never waits behind work that does not.
 //
 // The owner of an overdraft never waits for memory of its own stage, so work may grow step by step
 // without a deadlock. If that owner waits for a stalled client while others need the overdraft, the
@@ -11,11 +16,12 @@
 // clients would interrupt each other for ever. Bridges never interrupt each other for being slow.
 //
 // A consumer may stop reading while it works on an earlier message. Its delivery therefore moves from the overdraft to
-// limits.PausedMemory, and it is disconnected only if that share is full.
+// an account, and it is disconnected only if that has no room.
 package budget
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -71,11 +77,15 @@ type Budget struct {
 	message int64 // see LimitMessages
 	bodies  bodies
 
+	size int64
+	free atomic.Int64 // negative after Account.Force
+	used [uses]atomic.Int64
+
 	lingering atomic.Int64 // see Linger
 
 	mu        sync.Mutex
-	free      int // bytes left in the pool
-	paused    int // bytes in use of limits.PausedMemory
+	pool      *Account // of all holds
+	paused    *Account // of the deliveries that have left the overdraft
 	overdraft [Load + 1]*claim
 	waiting   []*claim // oldest first
 	shared    []*claim
@@ -85,7 +95,7 @@ type Budget struct {
 type claim struct {
 	stage   Stage
 	pooled  int // bytes taken from the pool; 0 for the owner of an overdraft
-	paused  int // bytes taken from limits.PausedMemory
+	paused  int // bytes taken from Budget.paused
 	wanted  int
 	granted chan struct{}
 	holds   []*Hold
@@ -97,9 +107,16 @@ type claim struct {
 	result any // nil if the work has failed
 }
 
-// New returns the budget of a node whose broker.memory has the given number of bytes.
-func New(memory int64) *Budget {
-	return &Budget{memory: memory, message: limits.OneMessage.Base, free: int(min(memory, limits.LargeMemory.Of(memory)))}
+// New returns the budget of a node whose broker.memory has the given number of bytes. With 0, it has the default size,
+// and all holds take turns.
+func New(memory int64) *Budget { return NewOfSize(memory, cmp.Or(memory, limits.BaseMemory)) }
+
+// NewOfSize is New for a budget that differs from broker.memory; see limits.ClientMemory.
+func NewOfSize(memory, size int64) *Budget {
+	b := &Budget{memory: memory, message: limits.OneMessage.Base, size: size}
+	b.free.Store(size)
+	b.pool, b.paused = b.Account(Large), b.Account(Deliveries)
+	return b
 }
 
 // LimitMessages lowers the size of the largest message to n bytes. It must be called before b is used.
@@ -189,26 +206,35 @@ func (h *Hold) await(c *claim) error {
 func (b *Budget) grant(c *claim) bool {
 	owner := &b.overdraft[c.stage]
 	switch {
-	case c.wanted <= b.free+c.pooled:
-		b.free, c.pooled = b.free+c.pooled-c.wanted, c.wanted
+	case c.wanted <= c.pooled || b.poolHasRoom(c.wanted-c.pooled):
+		b.pool.Force(int64(c.wanted - c.pooled))
+		c.pooled = c.wanted
 		if *owner == c {
 			*owner = nil
 		}
 	case *owner == nil, *owner == c:
-		*owner, b.free, c.pooled = c, b.free+c.pooled, 0
+		b.pool.Give(int64(c.pooled))
+		*owner, c.pooled = c, 0
 	default:
 		return false
 	}
-	b.paused, c.paused = b.paused-c.paused, 0
+	b.paused.Give(int64(c.paused))
+	c.paused = 0
 	return true
 }
 
-// pause moves a delivery from the overdraft to limits.PausedMemory, and reports whether it fits.
+// poolHasRoom reports whether the holds may take n more bytes. They get at most half as much as stays free, because
+// their work leaves garbage, and can take turns instead.
+func (b *Budget) poolHasRoom(n int) bool {
+	return b.memory > 0 && int64(n) <= (b.free.Load()-2*b.pool.Held())/3
+}
+
+// pause moves a delivery from the overdraft to Budget.paused, and reports whether it fits.
 func (b *Budget) pause(c *claim) bool {
-	if c.stage != Deliver || int64(b.paused+c.wanted) > b.Of(limits.PausedMemory) {
+	if c.stage != Deliver || !b.paused.Take(int64(c.wanted)) {
 		return false
 	}
-	b.overdraft[Deliver], b.paused, c.paused = nil, b.paused+c.wanted, c.wanted
+	b.overdraft[Deliver], c.paused = nil, c.wanted
 	b.serve()
 	return true
 }

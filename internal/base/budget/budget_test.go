@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 )
 
-const basePool = 64 << 20
+const basePool = limits.BaseMemory / 3
 
 func take(t *testing.T, b *Budget, s Stage, n int) *Hold {
 	h := b.Hold(s, nil)
@@ -25,8 +25,8 @@ func take(t *testing.T, b *Budget, s Stage, n int) *Hold {
 func withBudget(t *testing.T, test func(*testing.T, *Budget)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(limits.BaseMemory)
-		if test(t, b); b.free != basePool || b.paused != 0 || b.overdraft != [Load + 1]*claim{} || len(b.waiting)+len(b.shared) > 0 {
-			t.Errorf("%d bytes, the overdrafts %v and the shared claims %v are still in use", basePool-b.free, b.overdraft, b.shared)
+		if test(t, b); b.free.Load() != b.size || b.overdraft != [Load + 1]*claim{} || len(b.waiting)+len(b.shared) > 0 {
+			t.Errorf("%d bytes, the overdrafts %v and the shared claims %v are still in use", b.size-b.free.Load(), b.overdraft, b.shared)
 		}
 	})
 }
@@ -75,7 +75,7 @@ func TestOnlyAStalledClientThatBlocksOthersIsEvicted(t *testing.T) {
 
 func TestBusyConsumerIsEvictedOnlyWithoutRoomForItsDelivery(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *Budget) {
-		size := int(limits.PausedMemory.Base) / 2
+		const size = 64 << 20
 		defer take(t, b, Receive, basePool).Release()
 		var busy []*Hold
 		for range 3 {

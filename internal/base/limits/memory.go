@@ -23,7 +23,6 @@ const (
 // The memory table.
 var (
 	MessageMemory    = Share{"pending messages", 64 << 20, shrinks, "usage.memory"}
-	LargeMemory      = Share{"large messages being received, delivered, browsed, converted or forwarded", 64 << 20, shrinks | grows, ""}
 	InFlightMemory   = Share{"sends that await their confirmation", 32 << 20, shrinks, ""}
 	LogMemory        = Share{"recent log entries", 40 << 20, shrinks, ""}
 	LogReadMemory    = Share{"older log entries being read", 8 << 20, shrinks, ""}
@@ -42,7 +41,6 @@ var (
 	BlockedMemory     = Share{"requests behind blocked sends", 128 << 20, shrinks, ""}
 	StateMemory       = Share{"sessions, transaction ids and cached names beyond 64 KiB for each connection", 96 << 20, shrinks | grows, ""}
 	UnwrittenMemory   = Share{"deliveries not yet written, beyond 16 KiB and one message for each connection", 32 << 20, shrinks | grows, ""}
-	PausedMemory      = Share{"large deliveries to consumers that have stopped reading", 128 << 20, shrinks | grows, ""}
 	DeliveryMemory    = Share{"unacknowledged or suspended deliveries, for each connection", 128 << 20, shrinks, ""}
 	UnsettledMemory   = Share{"unsettled non-persistent deliveries, for each AMQP connection", 64 << 20, shrinks, ""}
 	HandoverMemory    = Share{"non-persistent messages in a planned transfer", 64 << 20, shrinks, "usage.handoverLimit"}
@@ -72,7 +70,7 @@ const HeaderGrowth = 2
 // Buffers are the shares that traffic alone can fill, all at once. They add up to broker.memory at
 // most. A full buffer delays work or moves it to disk, but refuses nothing.
 var Buffers = []Share{
-	MessageMemory, LargeMemory, InFlightMemory, LogMemory, LogReadMemory,
+	MessageMemory, InFlightMemory, LogMemory, LogReadMemory,
 	GenerationMemory, MemTableMemory, BlockMemory, SpillMemory, TraceMemory,
 }
 
@@ -81,7 +79,7 @@ var Buffers = []Share{
 // that need much of only one.
 var Ceilings = []Share{
 	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
-	StateMemory, UnwrittenMemory, PausedMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
+	StateMemory, UnwrittenMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
 	TapMemory, AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
 
@@ -100,6 +98,19 @@ func (s Share) Of(memory int64) int64 {
 func DefaultMemory(granted int64) int64 {
 	const reserve = 256 << 20
 	return min(max(granted-reserve, granted/2), granted/3*2)
+}
+
+// ClientMemory returns the size of the budget for whatever grows with the clients of a node. granted is the limit of its
+// container or service, or 0. The budget and the Buffers must then leave a third of that limit to the program and the collector.
+func ClientMemory(memory, granted int64) int64 {
+	if granted <= 0 {
+		return memory
+	}
+	fits := granted / 3 * 2
+	for _, s := range Buffers {
+		fits -= s.Of(memory)
+	}
+	return min(memory, max(fits, granted/4))
 }
 
 // LargestFrame returns the size in bytes above which a node refuses a message. granted is the limit of its container or

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/security/access"
@@ -184,7 +183,7 @@ func TestBackfillCopiesLargeBodiesWithinTheBudget(t *testing.T) {
 		a, m := r.connect("a"), persistent(topicNamed("t"), "m")
 		m.Body = make([]byte, backfillBytes)
 		a.send(m, nil)
-		for _, n := range []int{int(memory.Of(limits.LargeMemory)), math.MaxInt} { // the pool and the overdraft
+		for _, n := range []int{int(memory.Size() / 3), math.MaxInt} { // the pool and the overdraft
 			other := memory.Hold(budget.Load, nil)
 			r.must(other.Resize(n))
 			time.AfterFunc(time.Second, other.Release)

@@ -1,0 +1,121 @@
+package budget
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// A Use is a purpose for which memory is taken. It only labels the memory: no Use has a limit of its own.
+type Use uint8
+
+// The uses.
+const (
+	Requests     Use = iota // received from clients and not yet executed
+	Deliveries              // not yet written, or not yet acknowledged
+	Transactions            // open transactions
+	Objects                 // connections, destinations, subscriptions, sessions and what else clients create
+	Large                   // work on large messages; see Hold
+	Management              // HTTP requests and taps
+	uses
+)
+
+var useNames = [uses]string{"requests", "deliveries", "transactions", "objects", "large messages", "management"}
+
+func (u Use) String() string { return useNames[u] }
+
+// heldPerFree limits an Account to this multiple of the free memory. One account thus leaves a quarter of the budget to the
+// others. Under pressure, the limit falls until it stops those that hold the most, while smaller ones still find room.
+const heldPerFree = 3
+
+// An Account is the memory of one holder, such as a connection. It is safe for concurrent use. A nil Account has no limit.
+type Account struct {
+	b    *Budget
+	use  Use
+	held atomic.Int64
+}
+
+// Account returns an empty account. It needs no closing, but its holder must give back what it has taken. A nil Budget returns nil.
+func (b *Budget) Account(u Use) *Account {
+	if b == nil {
+		return nil
+	}
+	return &Account{b: b, use: u}
+}
+
+// Take adds n bytes if the account may hold that much, and reports whether it did.
+func (a *Account) Take(n int64) bool {
+	if a == nil {
+		return true
+	}
+	if held, free := a.add(n); held > heldPerFree*free {
+		a.add(-n)
+		return false
+	}
+	return true
+}
+
+// Force adds n bytes that exist already or must not be refused. A holder that is then Full must stop growing.
+func (a *Account) Force(n int64) {
+	if a != nil {
+		a.add(n)
+	}
+}
+
+// Give returns n bytes.
+func (a *Account) Give(n int64) { a.Force(-n) }
+
+func (a *Account) add(n int64) (held, free int64) {
+	a.b.used[a.use].Add(n)
+	return a.held.Add(n), a.b.free.Add(-n)
+}
+
+// Held returns the bytes of the account.
+func (a *Account) Held() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.held.Load()
+}
+
+// Fits reports whether Take would now succeed.
+func (a *Account) Fits(n int64) bool {
+	return a == nil || a.held.Load()+n <= heldPerFree*(a.b.free.Load()-n)
+}
+
+// Full reports whether the account has reached its limit.
+func (a *Account) Full() bool { return !a.Fits(1) }
+
+// Await takes n bytes as soon as it can, and reports false if cancel is closed first. It polls, because waking every
+// waiter whenever memory is returned would cost more. n may never fit, so the caller needs a time limit.
+func (a *Account) Await(n int64, cancel <-chan struct{}) bool {
+	for pause := time.Millisecond; !a.Take(n); pause = min(2*pause, LongestPoll) {
+		select {
+		case <-time.After(pause):
+		case <-cancel:
+			return false
+		}
+	}
+	return true
+}
+
+// LongestPoll is the longest time between two checks of a holder that waits for memory.
+const LongestPoll = 250 * time.Millisecond
+
+// Shortage returns the reason for refusing what does not fit into the account.
+func (a *Account) Shortage() string {
+	var parts []string
+	for u := range uses {
+		if n := a.b.Used(u) >> 20; n > 0 {
+			parts = append(parts, fmt.Sprintf("; %d MiB are used by %v", n, u))
+		}
+	}
+	return fmt.Sprintf("the node's %d MiB of memory for clients are short (broker.memory)%s", a.b.size>>20, strings.Join(parts, ""))
+}
+
+// Size returns the bytes of the budget.
+func (b *Budget) Size() int64 { return b.size }
+
+// Used returns the bytes that all accounts of a use hold.
+func (b *Budget) Used(u Use) int64 { return b.used[u].Load() }

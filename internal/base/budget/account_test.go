@@ -1,0 +1,50 @@
+package budget
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// fill lets each account take step bytes in turn, until none can.
+func fill(all []*Account, step int64) {
+	for took := true; took; {
+		took = false
+		for _, a := range all {
+			took = a.Take(step) || took
+		}
+	}
+}
+
+func TestAccountsStayWithinTheBudgetAndLeaveRoom(t *testing.T) {
+	for _, holders := range []int{1, 2, 600} {
+		b := New(100 << 20)
+		var all []*Account
+		for range holders {
+			all = append(all, b.Account(Requests))
+		}
+		fill(all, 1<<10)
+		used, each := b.Used(Requests), all[0].Held()
+		if want := b.Size() * 3 * int64(holders) / (3*int64(holders) + 1); used > want || used < want*99/100 {
+			t.Errorf("%d holders have %d bytes, want %d", holders, used, want)
+		}
+		if !all[0].Full() && all[0].Fits(1<<10) || !b.Account(Requests).Take(each/5) {
+			t.Errorf("with %d holders, a large one can grow, or a small one cannot", holders)
+		}
+	}
+}
+
+func TestAwaitEndsWithMemoryOrCancel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, canceled := New(100), make(chan struct{})
+		other, a := b.Account(Objects), b.Account(Requests)
+		other.Force(100)
+		if close(canceled); a.Await(10, canceled) {
+			t.Error("a full budget has given memory")
+		}
+		time.AfterFunc(time.Hour, func() { other.Give(100) })
+		if !a.Await(10, nil) || a.Held() != 10 {
+			t.Errorf("the account holds %d bytes, want 10", a.Held())
+		}
+	})
+}
