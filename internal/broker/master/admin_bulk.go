@@ -113,26 +113,38 @@ func (z *bulkOp) claimSpace(ctx context.Context, on *outgoing, body int, stored 
 	if stored && !z.copies {
 		added--
 	}
-	return z.space.take(ctx, z.box.shard.master, storedSize(on.msg, body), added)
+	return z.space.take(ctx, z.box.shard.master, storedSize(on.msg, body), added, on.boxes...)
 }
 
 // A storeClaim applies the store limit to a move or a restore. After one refusal it refuses
 // every message, so that none overtakes a message that was left behind.
 type storeClaim struct {
-	keepFree int64 // disk space that a restore must leave, or the rest of the bin would be deleted
+	keepsBin bool  // a restore must leave disk space, or the rest of the bin would be deleted
+	added    int64 // bytes of the earlier messages, which the targets may not count yet
 	planned  int64 // bytes that a dry run would have added
 	refusal  error
 }
 
 // take claims space for writing a message of size bytes, which adds the given number of pending
-// messages to the store. A move that adds none needs only disk space: operators must be able to
+// messages to the targets. A move that adds none needs only disk space: operators must be able to
 // rearrange a full store.
-func (c *storeClaim) take(ctx context.Context, ms *master, size, added int) error {
+func (c *storeClaim) take(ctx context.Context, ms *master, size, added int, targets ...*mailbox) error {
 	s, n := &ms.usage.store, int64(size)
-	atLimit := func() bool { return s.refuses(n) || s.left.Load() <= c.planned }
-	switch grows := n * int64(max(added, 0)); {
+	grows, keepFree := n*int64(max(added, 0)), int64(0)
+	if c.keepsBin {
+		keepFree = ms.bin.minFreeSpace()
+	}
+	atLimit := func() bool {
+		if s.refuses(n) || s.left.Load() <= c.planned {
+			return true
+		}
+		b := backlogOf(slices.Values(targets), (*mailbox).heldInStore)
+		b.bytes += c.added
+		return !s.margins(c.planned).admit(n, b)
+	}
+	switch {
 	case c.refusal != nil:
-	case s.disk.Load()-c.planned < n+c.keepFree, grows > 0 && atLimit():
+	case s.disk.Load()-c.planned < n+keepFree, grows > 0 && atLimit():
 		c.refusal = broker.Errorf(broker.KindResourceLimit, "", "the store has no space within its limit of %d bytes: consume messages, free disk space or raise storeUsage", ms.usage.storeLimit().max)
 	case ReviewOf(ctx).DryRun:
 		c.planned += grows
@@ -140,6 +152,7 @@ func (c *storeClaim) take(ctx context.Context, ms *master, size, added int) erro
 		ms.usage.take(n)
 		s.left.Add(-grows) // until the next refresh
 	}
+	c.added += grows
 	return c.refusal
 }
 

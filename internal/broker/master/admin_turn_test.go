@@ -91,7 +91,7 @@ func TestRestoreReadsJobsWithinTheBudget(t *testing.T) {
 // A waiting request may be the one that makes room in a full store.
 func TestBlockedCopyYieldsItsMemory(t *testing.T) {
 	simulate(t, "full store", func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Limits = Limits{Budget: budget.New(0), Store: 150 << 10, SendTimeout: time.Hour} })
+		r := newRig(t, func(c *Config) { c.Limits = Limits{Budget: budget.New(0), Store: 400 << 10, SendTimeout: time.Hour} })
 		a := r.connect("a")
 		for range 2 {
 			a.send(persistent(queueNamed("q"), strings.Repeat("x", 70<<10)), nil)

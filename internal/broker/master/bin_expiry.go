@@ -66,7 +66,12 @@ func (rb *recycleBin) fitsInHalf(bytes int64) bool {
 // diskNeedsSpace reports whether the disks are too full to keep the bin after a write of further bytes. It uses
 // the measured space, because the estimate of flow control can be gigabytes too low after a move of large messages.
 func (rb *recycleBin) diskNeedsSpace(further int64) bool {
-	return rb.master.cfg.Room != nil && rb.master.cfg.Room().Store < binMinFreeSpace+further
+	return rb.master.cfg.Room != nil && rb.master.cfg.Room().Store < rb.minFreeSpace()+further
+}
+
+// minFreeSpace returns the free disk space below which the bin gives way. It exceeds the disk's reserve, at which senders stop.
+func (rb *recycleBin) minFreeSpace() int64 {
+	return max(binMinFreeSpace, 2*rb.master.usage.store.diskReserve.Load())
 }
 
 // disksStayFull reports whether the cluster has needed the space of the bin at every scan for binFullWait.

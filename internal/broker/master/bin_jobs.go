@@ -57,7 +57,7 @@ func binJob(ctx context.Context, op string, b *store.Batch, j *store.Job, bin st
 func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.QueueInfo) (c Change, err error) {
 	ms, review := rb.master, ReviewOf(ctx)
 	jobs := walkQueue(ms.cfg.Store, from.ID)
-	space, added := storeClaim{keepFree: binMinFreeSpace}, 1
+	space, added := storeClaim{keepsBin: true}, 1
 	if from.Binned == nil {
 		added = 0 // the messages of a queue already count against the store limit
 	}

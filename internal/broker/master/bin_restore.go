@@ -175,7 +175,7 @@ func newBinRestore(review *Review, from *binEntry, target *mailbox) *binRestore 
 		r.boxes = append(r.boxes, &mailbox{id: part.ID, shard: target.shard})
 	}
 	r.box, r.reason, r.walk = r.boxes[0], ledger.Moved, from.walk(r.master.cfg.Store)
-	r.space.keepFree = binMinFreeSpace
+	r.space.keepsBin = true
 	if target.durable != nil && target.id != from.Binned.Queue {
 		info, ok := r.master.cfg.Store.Queue(target.id)
 		r.mayRepeat = ok && info.Last > 0
@@ -222,7 +222,7 @@ func (r *binRestore) step(ctx context.Context, op string) (more bool, err error)
 			r.leaveRest(full.explain())
 			return false, nil
 		}
-		if err := r.space.take(ctx, r.master, len(move.header)+st.BodySize, 1); err != nil {
+		if err := r.space.take(ctx, r.master, len(move.header)+st.BodySize, 1, r.target); err != nil {
 			move.room.release()
 			r.leaveRest(err.Error())
 			return false, r.propose(ctx, op, &batch, moves)

@@ -34,6 +34,7 @@ type op struct {
 	name       string
 	bytes      int64       // in-flight bytes that are released when the op is applied
 	shardBytes int64       // in-flight bytes that the shards release after handling the message; the pipeline releases them if the op fails
+	claimed    int64       // see usage.claim
 	room       reservation // released when the op has had its effect
 	noReply    bool        // no client waits for the op
 	ready      bool        // the outcome is known
@@ -115,6 +116,7 @@ func (o *op) outcome(res store.Result, err error) {
 		return
 	}
 	if o.bytes > 0 {
+		o.c.master.usage.applied.Add(o.claimed)
 		o.c.master.admission.release(o.bytes)
 	}
 	p := &o.c.pipe

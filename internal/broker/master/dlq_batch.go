@@ -236,7 +236,7 @@ func (b *dlqMove) claimSpace(ms *master) error {
 	if b.bulk != nil || b.letter == nil || !b.entry.Volatile {
 		return nil
 	}
-	return new(storeClaim).take(ms.ctx, ms, len(b.header)+len(b.letter.Body), len(b.stored()))
+	return new(storeClaim).take(ms.ctx, ms, len(b.header)+len(b.letter.Body), len(b.stored()), b.stored()...)
 }
 
 // moveToBin finds a bin entry for a move. The message stays in its mailbox if the bin is unavailable.
@@ -499,6 +499,9 @@ func (b *dlqMove) count() {
 		b.box.stats.dequeued.Add(1)
 	} else {
 		b.box.stats.dead.Add(1)
+		if to := b.stored(); len(to) > 0 && b.letter != nil {
+			b.box.countDeadLetter(to[0], len(b.header)+max(len(b.letter.Body), b.entry.Missing))
+		}
 	}
 }
 

@@ -575,7 +575,7 @@ func TestDeadLettersFromMemoryRespectTheStoreLimit(t *testing.T) {
 		for range 20 {
 			o.rejectInTemporaryQueue("", strings.Repeat("x", limit/8))
 		}
-		if n := r.depth(queueNamed("ActiveMQ.DLQ")); n != 8 {
+		if n := r.depth(queueNamed("ActiveMQ.DLQ")); n != 7 { // the eighth would enter the reserve
 			t.Errorf("the dead letter queue has %d messages", n)
 		}
 	})

@@ -89,6 +89,13 @@ func durableName(s *store.Subscription) string {
 	return fmt.Sprintf("the durable subscription %q of client %q", s.Name, s.Client)
 }
 
+func (b *mailbox) holderName() string {
+	if b.durable != nil {
+		return durableName(b.durable)
+	}
+	return b.dest.String()
+}
+
 // volatileHolders returns the number of non-persistent messages of each mailbox.
 func volatileHolders(ms *master) []holder {
 	return ms.usage.holders(func(c *counters) holder { return holder{n: uint64(max(c.volatile.Load(), 0))} })
@@ -110,11 +117,7 @@ func (u *usage) holders(measure func(*counters) holder) []holder {
 		}
 	}
 	for _, b := range u.master.registry.boxes() {
-		if b.durable != nil {
-			add(b, func() string { return durableName(b.durable) })
-		} else {
-			add(b, b.dest.String)
-		}
+		add(b, b.holderName)
 	}
 	for _, c := range u.master.conns.list() {
 		for _, s := range c.subscriptions() {

@@ -2,26 +2,20 @@ package master
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/relaywire"
 	"github.com/quorate/quorate/internal/broker/session"
-	"github.com/quorate/quorate/internal/message"
 )
 
 // A subscriber that never returns must not use up the space that the publishers of other topics need. Its
-// non-persistent messages are discarded. Its persistent messages are confirmed, so their publishers are
-// blocked before all others.
+// non-persistent messages are discarded. Its persistent messages are confirmed, so only the reserve limits them.
 
 // The thresholds, in percent of a limit.
 const (
 	discardFrom   = 60 // usage at which offline subscriptions lose non-persistent messages
 	discardDownTo = 20 // their share that is never discarded
-	largeFrom     = 80 // usage of the store from which no subscription may exceed the free space
-	offlineFrom   = 95 // usage of the store from which no offline backlog may grow
 )
 
 // outlivesSubscriber reports whether the mailbox collects the messages of topics for an offline client.
@@ -32,51 +26,6 @@ func (b *mailbox) outlivesSubscriber() bool {
 	return b.retained == nil
 }
 
-// subscriptionLimit returns the store limit if a target of s must leave the remaining space to others.
-func (u *usage) subscriptionLimit(s *outgoing) *limit {
-	total := u.subscriptionTotal.Load()
-	free := u.subscriptionFree.Load()
-	usage := percent(total-free, total)
-	if usage < largeFrom {
-		return nil
-	}
-	targets := s.boxes[:s.stored]
-	if s.scheduled != nil { // the last firing of a job ignores this limit
-		targets = u.master.router.plannedSubscriptions(s.msg)
-	}
-	for _, box := range targets {
-		if !box.outlivesSubscriber() {
-			continue
-		}
-		q, _ := u.master.cfg.Store.Queue(box.id)
-		frozen := usage >= offlineFrom && box.stats.consumers.Load() == 0
-		if q.Depth > 0 && (int64(q.Bytes) > free || frozen) {
-			l := u.storeLimit()
-			l.why = fmt.Sprintf("the subscription %s has a backlog of %d bytes, and the remaining space is reserved for other destinations", broker.Clip(box.name), q.Bytes)
-			return l
-		}
-	}
-	return nil
-}
-
-// plannedSubscriptions returns the durable subscriptions and consumer queues that would store m now. It does not block.
-func (r *router) plannedSubscriptions(m *message.Message) (all []*mailbox) {
-	rt, err := r.plannedRoute(m.Destination)
-	if err != nil || !m.Persistent && !rt.persistent {
-		return nil
-	}
-	for _, l := range rt.legs {
-		switch {
-		case !l.takes(m):
-		case l.box != nil:
-			all = append(all, l.box)
-		case l.to.Kind == message.Topic:
-			all = append(all, r.master.registry.durablesOf(l.to.Name)...)
-		}
-	}
-	return slices.DeleteFunc(all, func(b *mailbox) bool { return !b.accepts(m, nil) })
-}
-
 // volatileLimit returns the usage and the limit of the space for non-persistent messages.
 func (u *usage) volatileLimit() (used, limit int64) {
 	if u.master.cfg.Spill == nil {
@@ -84,13 +33,6 @@ func (u *usage) volatileLimit() (used, limit int64) {
 	}
 	l := u.tempLimit()
 	return l.used + u.master.admission.unspilled.Load(), l.max
-}
-
-// measureSubscriptionSpace also subtracts the messages that the store does not have yet.
-func (u *usage) measureSubscriptionSpace() {
-	l := u.storeLimit()
-	u.subscriptionTotal.Store(l.max)
-	u.subscriptionFree.Store(l.max - l.used - u.master.admission.inFlight())
 }
 
 // checkOffline starts discardOffline if it is needed.

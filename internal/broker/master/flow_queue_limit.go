@@ -111,6 +111,7 @@ type intake struct {
 	stalled  atomic.Bool   // the excess has outlasted a pause or a master, and OverflowDropOldest tries again
 
 	overflowPaused atomic.Bool // see pauseOverflow
+	deadLetters    atomic.Pointer[recentDeadLetters]
 
 	entering, deleting atomic.Int32 // see entered
 }
@@ -135,8 +136,7 @@ func (b *mailbox) inheritStall(queues map[string]*mailbox) {
 func (b *mailbox) volume() volume {
 	v := volume{max(b.stats.volatile.Load(), 0), max(b.stats.volatileBytes.Load(), 0)}
 	if b.id != 0 {
-		info, _ := b.shard.master.cfg.Store.Queue(b.id)
-		v = v.plus(volume{int64(info.Depth), int64(info.Bytes)})
+		v = v.plus(b.stored())
 	}
 	return v
 }
@@ -258,6 +258,17 @@ func (rv reservation) force() {
 	for box, v := range rv {
 		box.intake.reserved.add(v)
 	}
+}
+
+// with forces a further reservation, and returns the sum of both. It may modify rv.
+func (rv reservation) with(more reservation) reservation {
+	if more.force(); rv == nil {
+		return more
+	}
+	for box, v := range more {
+		rv[box] = rv[box].plus(v)
+	}
+	return rv
 }
 
 // takeSettled is take, but it first waits for messages in flight if their outcome decides.

@@ -205,7 +205,7 @@ func TestDeferredCopiesCountTowardTheStore(t *testing.T) {
 }
 
 func TestAFullStoreHidesItsHoldersFromRestrictedUsers(t *testing.T) {
-	for _, bytes := range []int64{96_000, 120_000} {
+	for _, bytes := range []int64{99_000, 120_000} {
 		simulate(t, fmt.Sprint(bytes), func(t *testing.T) {
 			var used atomic.Int64
 			r := newRig(t, func(c *Config) {
@@ -230,8 +230,9 @@ func TestScarceStoreIsMeasuredDuringTheFirstSecond(t *testing.T) {
 		a, m := r.connect(""), persistent(queueNamed("q"), "")
 		m.Body = make([]byte, 600<<10)
 		a.send(m, nil)
-		a.send(m, nil) // the next measurement finds the excess
-		advance(2 * scarcePeriod)
 		wantKind(t, a.trySend(m, nil), broker.KindResourceLimit)
+		r.take(m.Destination)
+		advance(2 * scarcePeriod)
+		a.send(m, nil)
 	})
 }

@@ -37,9 +37,16 @@ type usage struct {
 
 	retroactiveBytes, retroactiveTopics atomic.Int64 // of the retroactive buffers that have messages
 
-	// See subscriptionLimit and checkOffline.
-	subscriptionTotal, subscriptionFree atomic.Int64 // bytes of the store; senders decrement the free bytes
-	discarding                          atomic.Bool
+	discarding atomic.Bool // see checkOffline
+
+	// These sums only grow. They count the bytes for the store that requests have claimed, the part that
+	// the log has answered, and the part of that which the last measurement has seen.
+	claimed, applied, measured atomic.Int64
+
+	jobBytes  atomic.Int64 // of the scheduled messages, at the last measurement
+	shortage  atomic.Int64 // when the store became tight, in nanoseconds since 1970; 0 unless it is tight
+	claiming  sync.Mutex   // held by a claim near a limit
+	measuring sync.Mutex   // held by measureStore
 
 	usedWithSpace atomic.Int64 // the usage of the store when a disk became full, or the current one; see mayCopy
 	backfills     atomic.Int64 // bytes that backfills have proposed, until the log has applied them
@@ -62,10 +69,13 @@ type diskUsage struct {
 	disk atomic.Int64 // free bytes on the disk; senders decrement it between refreshes
 	full atomic.Bool  // the files on disk exceed the limit, although the pending messages in them do not
 	node atomic.Value // name of the node that disk refers to, as a string
+
+	files                atomic.Int64 // bytes by which the files may grow until full is set
+	reserve, diskReserve atomic.Int64 // the parts of the limit and of the disk that are kept for small backlogs
 }
 
-// refuses reports whether a message of size bytes must wait for disk space. The message that
-// reaches the configured limit is still accepted, but a message never exceeds the free disk space.
+// refuses reports whether a message of size bytes must wait for disk space, however small the backlog of its
+// destination is. A message never exceeds the free disk space.
 func (s *diskUsage) refuses(size int64) bool {
 	return s.left.Load() <= 0 || s.full.Load() || s.disk.Load() < max(size, 1)
 }
@@ -73,7 +83,6 @@ func (s *diskUsage) refuses(size int64) bool {
 // take subtracts a message that is about to be stored from the free disk space. The message is in
 // both the log and the index for a while, so its size counts twice until the next refresh.
 func (u *usage) take(size int64) {
-	u.subscriptionFree.Add(-size)
 	size *= 2
 	u.store.disk.Add(-size)
 	u.inflow.sum.Add(size)
@@ -115,6 +124,7 @@ type limit struct {
 	used, max int64
 	why       string // why max is lower than the configured value
 	holders   func(*master) []holder
+	draining  *mailbox // see drained
 }
 
 // String formats the limit as in ActiveMQ's log.
@@ -146,19 +156,18 @@ func (u *usage) refresh() {
 	if cfg.Room != nil {
 		free = cfg.Room()
 	}
-	st := cfg.Store.Usage()
-	u.store.set(st.Used+u.master.branches.storedBytes.Load(), l.Store, free.Store-u.inflow.recent(), free.Where)
+	u.measureStore()
+	u.store.setDisk(free.Store-u.inflow.recent(), free.Where)
 	if size := u.refusedSize.Load(); size <= u.store.disk.Load() {
 		u.refusedSize.CompareAndSwap(size, 0)
 	}
-	u.store.full.Store(st.Disk-st.Bin-garbageAllowance(l.Store) > l.Store)
 	u.noteSpace()
 	u.warn(u.storeLimit())
 	if cfg.Spill != nil {
-		u.temp.set(cfg.Spill.Usage(), l.Temp, free.Temp, "this node")
+		u.temp.set(cfg.Spill.Usage(), l.Temp, noLimit)
+		u.temp.setDisk(free.Temp, "this node")
 		u.warn(u.tempLimit())
 	}
-	u.measureSubscriptionSpace()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.changed != nil {
@@ -167,10 +176,33 @@ func (u *usage) refresh() {
 	}
 }
 
-func (s *diskUsage) set(used, limit, disk int64, node string) {
+// measureStore reads the usage of the store.
+func (u *usage) measureStore() {
+	u.measuring.Lock()
+	defer u.measuring.Unlock()
+	applied, limit := u.applied.Load(), u.master.cfg.Limits.Store
+	st := u.master.cfg.Store.Usage()
+	u.jobBytes.Store(int64(st.JobBytes))
+	u.store.set(st.Used+u.master.branches.storedBytes.Load(), limit, min(limit, noLimit)+garbageAllowance(limit)-(st.Disk-st.Bin))
+	u.measured.Store(applied) // last, so that no message is missing from both
+	if u.store.margins(0).tight() {
+		u.beginShortage()
+	} else {
+		u.shortage.Store(0)
+	}
+}
+
+func (s *diskUsage) set(used, limit, files int64) {
 	s.used.Store(used)
 	s.left.Store(limit - used)
-	s.disk.Store(disk)
+	s.reserve.Store(limit / reserveDivisor)
+	s.files.Store(files)
+	s.full.Store(files < 0)
+}
+
+func (s *diskUsage) setDisk(free int64, node string) {
+	s.disk.Store(free)
+	s.diskReserve.Store(diskReserve(s.used.Load(), free))
 	s.node.Store(node)
 }
 
@@ -204,7 +236,9 @@ func (u *usage) scarce() bool {
 }
 
 // scarce reports whether senders could use up the remaining space before the next refresh.
-func (s *diskUsage) scarce() bool { return min(s.left.Load(), s.disk.Load()) < 256<<20 }
+func (s *diskUsage) scarce() bool {
+	return min(s.left.Load()-s.reserve.Load(), s.disk.Load()-s.diskReserve.Load()) < 256<<20
+}
 
 func (u *usage) wait() <-chan struct{} {
 	u.mu.Lock()
@@ -215,7 +249,7 @@ func (u *usage) wait() <-chan struct{} {
 	return u.changed
 }
 
-// RefusedSize returns the bytes of the last send for which the disks had no space. It returns 0 once they have that space.
+// RefusedSize returns the free bytes that the last send needed for which the disks had no space. It returns 0 once they have that space.
 func (b *Broker) RefusedSize() int64 {
 	if ms := b.current(); ms != nil {
 		return ms.usage.refusedSize.Load()
@@ -236,7 +270,7 @@ func (u *usage) full(stored bool, size int64) *limit {
 		}
 	case cfg.Spill == nil:
 		if n := u.memory.Load(); n >= cfg.Limits.Memory {
-			return &limit{"memory", "Memory", "Usage Manager Memory Limit reached", n, cfg.Limits.Memory, "", volatileHolders}
+			return &limit{name: "memory", title: "Memory", full: "Usage Manager Memory Limit reached", used: n, max: cfg.Limits.Memory, holders: volatileHolders}
 		}
 	default:
 		if u.temp.refuses(size) {
@@ -247,12 +281,19 @@ func (u *usage) full(stored bool, size int64) *limit {
 	return nil
 }
 
-// fullFor is full for a routed message.
+// fullFor returns the limit that blocks a routed message in a request of size bytes, or nil.
 func (u *usage) fullFor(s *outgoing, size int64) *limit {
-	if l := u.full(s.logged(), size); l != nil {
+	if l := u.exhausted(s, size); l != nil {
 		return l
 	}
-	return cmp.Or(u.subscriptionLimit(s), u.volatileCopyLimit(s))
+	_, stored := u.storeReserve(s, size)
+	_, spilled := u.spillReserve(s, size, 0)
+	return cmp.Or(stored, spilled)
+}
+
+// exhausted is fullFor without the reserves.
+func (u *usage) exhausted(s *outgoing, size int64) *limit {
+	return cmp.Or(u.full(s.logged(), size), u.volatileCopyLimit(s))
 }
 
 // volatileCopyLimit returns the limit for the copies of a logged message that may spill, or nil.
@@ -295,7 +336,13 @@ const reserveForJobs = 64 << 20
 
 // mayCopy reports whether the store takes the further copies of a job's last firing. They may exceed its limits a little, because
 // jobs that have filled the store would otherwise never fire. A slave reports no deficit, so mayCopy watches the store's growth.
-func (u *usage) mayCopy() bool {
+// Within the reserve of storeUsage, the copies wait until their targets have consumed a large backlog.
+func (u *usage) mayCopy(s *outgoing) bool {
+	if m := u.store.margins(u.unmeasured())[0]; !m.spares(s.copyBytes()) {
+		if b := u.storeBacklog(s); b.bytes > 0 && !m.admits(s.copyBytes(), b) {
+			return false
+		}
+	}
 	return u.store.left.Load() >= -u.master.cfg.Limits.Store/4 && u.store.used.Load() < u.usedWithSpace.Load()+reserveForJobs
 }
 
@@ -317,10 +364,10 @@ func (u *usage) spillLimit(allowed int64) *limit {
 	return l
 }
 
-// blocks reports whether a limit blocks a routed message in a request of size bytes. A duplicate needs
+// blocks reports whether an exhausted limit blocks a routed message in a request of size bytes. A duplicate needs
 // only disk space for its log entry.
 func (u *usage) blocks(s *outgoing, size int64) bool {
-	return u.fullFor(s, size) != nil && (u.store.disk.Load() < size || !u.master.duplicates.drops(s))
+	return u.exhausted(s, size) != nil && (u.store.disk.Load() < size || !u.master.duplicates.drops(s))
 }
 
 func (u *usage) storeLimit() *limit {
@@ -331,12 +378,10 @@ func (u *usage) tempLimit() *limit {
 	return u.temp.limit(&limit{name: "temp", title: "Temp Store", full: "Temp Store is Full", max: u.master.cfg.Limits.Temp, holders: spillHolders})
 }
 
-// tempFull is tempLimit for a blocked send. Its usage includes the writes since the last refresh, if they block the send.
+// tempFull is tempLimit for a blocked send. Its usage includes the writes since the last refresh.
 func (u *usage) tempFull() *limit {
 	l := u.tempLimit()
-	if left := u.temp.left.Load(); left <= 0 {
-		l.used = u.master.cfg.Limits.Temp - left
-	}
+	l.used = u.master.cfg.Limits.Temp - u.temp.left.Load()
 	return l
 }
 
@@ -346,7 +391,7 @@ func (s *diskUsage) limit(l *limit) *limit {
 	switch disk := max(s.disk.Load(), 0); {
 	case disk < s.left.Load():
 		l.max, l.why = l.used+disk, fmt.Sprintf("the disk of %s has %d bytes available", s.node.Load(), disk)
-	case s.full.Load():
+	case s.full.Load(), s.files.Load() < min(s.left.Load(), s.reserve.Load()):
 		l.why = "the disk space of consumed messages is being reclaimed"
 	}
 	return l

@@ -423,7 +423,7 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 	case o.fire.Next != 0:
 		l, reason = u.fullFor(send, send.size), forStore
 	default: // the message replaces its job in the store
-		if l = u.volatileCopyLimit(send); l == nil && send.stored > 1 && !u.mayCopy() {
+		if l = u.volatileCopyLimit(send); l == nil && send.stored > 1 && !u.mayCopy(send) {
 			l = u.storeLimit()
 		}
 	}
@@ -443,7 +443,12 @@ func (o *occurrence) propose() {
 	o.send.loggedAt = o.s.master.note(&b, o.s.c.label, store.Note{})
 	b.Fire(o.fire)
 	defer o.leave()
-	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
+	growth := o.send.copyBytes()
+	if o.fire.Next != 0 && o.send.stored > 0 { // otherwise the first copy replaces the job
+		growth += int64(o.send.msg.Size())
+	}
+	o.s.master.usage.claimed.Add(growth)
+	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, claimed: growth, room: o.room, applied: o.applied, done: o.done}, &b)
 }
 
 func (o *occurrence) done(err error) {

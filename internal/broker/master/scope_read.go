@@ -137,6 +137,18 @@ func (s *Scope) Blocked() []BlockedStats {
 	return all
 }
 
+// SendLimit omits the usage, unless the user may see all destinations.
+func (s *Scope) SendLimit(d message.Destination) string {
+	limit, usage := s.b.SendLimit(d)
+	switch {
+	case limit == "" || !s.sees(d):
+		return ""
+	case s.MayRead(everything) != nil:
+		return limit
+	}
+	return limit + ": " + usage
+}
+
 func (s *Scope) Browse(ctx context.Context, name string, q Question) (Page, error) {
 	if err := s.MayRead(asQueue(name)); err != nil {
 		return Page{}, err

@@ -77,7 +77,7 @@ func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) err
 		c.master.duplicates.mergeRoutes(s)
 	}
 	o := newSendOp("send", s, done)
-	o.room = a.room
+	o.room, o.claimed = a.room, a.claimed
 	c.countSend(s.msg)
 	c.log(o, c) // publish follows when the log has applied the message
 	a.leave()
@@ -226,13 +226,22 @@ func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, ack
 		return a, err
 	}
 	a.inFlight = w.inFlight
-	if err := c.enterTargets(&a, op, by, sends, acks); err != nil {
-		return a, err
+	for {
+		if err := c.enterTargets(&a, op, by, sends, acks); err != nil {
+			return a, err
+		}
+		waits := u.claim(&a, sends, w)
+		if waits == nil {
+			return a, nil
+		}
+		a.leave() // a blocked request holds nothing that others need
+		a.room.release()
+		c.master.admission.release(a.inFlight)
+		a = admitted{inFlight: w.inFlight}
+		if err := u.awaitSpace(c.Ctx, c, waits, w.disk); err != nil {
+			return a, c.closedError(err)
+		}
 	}
-	if w.logged > 0 {
-		u.take(w.logged)
-	}
-	return a, nil
 }
 
 // Stage 4: log.

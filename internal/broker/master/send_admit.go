@@ -12,6 +12,7 @@ import (
 type admitted struct {
 	room     reservation
 	inFlight int64 // the sum of the sizes of the sends
+	claimed  int64 // see usage.claim
 	entered  entered
 	epoch    *routeEpoch
 }
@@ -27,6 +28,7 @@ type requestWeight struct {
 	inFlight int64
 	disk     int64 // in the store or the spill
 	logged   int64 // the part of disk that goes into the log
+	spills   bool  // a copy may reach the spill
 }
 
 // weighRequest returns the space that routed messages need. It refuses a request for which no wait would help.
@@ -44,6 +46,7 @@ func (c *localConn) weighRequest(op string, sends []outgoing) (w requestWeight, 
 		copies += further
 		w.disk += own + further
 		w.inFlight += s.size
+		w.spills = w.spills || s.hasUnstoredTargets()
 		if s.logged() {
 			w.logged += own + further
 		}
@@ -120,10 +123,7 @@ func (c *localConn) enterTargets(a *admitted, op string, by *broker.Principal, s
 			return err
 		}
 	}
-	credit.force() // a purge can free the space of the consumed messages before the commit
-	for box, v := range credit {
-		a.room[box] = a.room[box].plus(v)
-	}
+	a.room = a.room.with(credit) // a purge can free the space of the consumed messages before the commit
 	return nil
 }
 

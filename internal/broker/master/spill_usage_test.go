@@ -200,7 +200,7 @@ func TestJobsWaitForTheLimitsOfTheirOwnCopies(t *testing.T) {
 		for i := 0; a.trySend(numbered(queueNamed("other"), i), nil) == nil; i++ {
 			time.Sleep(100 * time.Millisecond)
 		}
-		a.send(volatileMessage(q, "waits").With(propDelay, int64(1000)), nil)
+		a.send(volatileMessage(q, strings.Repeat("waits", 1000)).With(propDelay, int64(1000)), nil)
 		a.send(persistent(q, "stored").With(propDelay, int64(2000)), nil)
 		time.Sleep(time.Minute)
 		a.wantSettled("stored")
@@ -261,7 +261,7 @@ func TestFullSpillReportsItsCurrentUsage(t *testing.T) {
 			err = a.trySend(numbered(queueNamed("q"), i), nil)
 			synctest.Wait()
 		}
-		if !strings.Contains(err.Error(), "Temp Store is Full, 101% of") {
+		if !strings.Contains(err.Error(), "Temp Store is Full, 92% of") {
 			t.Error(err)
 		}
 	})

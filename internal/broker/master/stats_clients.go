@@ -2,6 +2,7 @@ package master
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -233,4 +234,29 @@ func (t *connTable) retainStatsLocked(c *localConn) {
 		p.add(&c.stats)
 		t.closedStats[c.protocol()] = p
 	}
+}
+
+// SendLimit describes the limit that would block or refuse the next message for a queue, or returns "". It assumes a message like
+// the pending ones. Only the usage names other destinations.
+func (b *Broker) SendLimit(d message.Destination) (limit, usage string) {
+	ms := b.current()
+	if ms == nil {
+		return "", ""
+	}
+	box, _ := ms.registry.find(d)
+	if box == nil {
+		return "", ""
+	}
+	pending := box.volume()
+	next := volume{1, pending.bytes / max(pending.messages, 1)}
+	if full := box.full(volume{}, next); full != nil && box.bounded(false) {
+		return full.String(), full.describeUsage(ms)
+	}
+	s := outgoing{msg: &message.Message{Destination: d}, boxes: []*mailbox{box}}
+	for _, s.stored = range []int{1, 0} { // a persistent message, and a non-persistent one
+		if l := ms.usage.fullFor(&s, next.bytes+messageOverhead); l != nil && (s.stored == 0 || box.id != 0) {
+			return fmt.Sprintf("%v (%sUsage)", l, l.name), l.describeUsage(ms)
+		}
+	}
+	return "", ""
 }

@@ -292,7 +292,7 @@ func (t *transaction) Commit(done func(error)) {
 		return
 	}
 	defer g.leave()
-	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Seen) }}
+	o := &op{name: "commit", done: done, room: g.room, claimed: g.claimed, work: &g, undo: func(*op) { g.undo(queue.Seen) }}
 	sends := g.sends
 	b := new(store.Batch)
 	g.log(c, b)

@@ -165,6 +165,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	ms.propose(batch, func(res store.Result, err error) {
 		g.countUnlogged(-1)
 		defer g.room.release()
+		defer ms.usage.applied.Add(g.claimed)
 		ms.admission.release(g.inFlight)
 		err = preparedError(op, x, res, err)
 		switch {

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,7 +107,7 @@ func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
 	return q.found, nil
 }
 
-// checkBlockedProducers reports producers that are blocked by flow control.
+// checkBlockedProducers reports producers that are blocked by flow control, or that would be. A refused send leaves no other trace.
 func (q *diagnosis) checkBlockedProducers() {
 	var evidence []string
 	cause := ""
@@ -115,8 +116,11 @@ func (q *diagnosis) checkBlockedProducers() {
 			evidence, cause = append(evidence, fmt.Sprintf("%s has been blocked since %s", s.Conn, s.Since.Format(time.RFC3339))), s.Why
 		}
 	}
-	if evidence != nil {
-		q.addReason("blockedProducers", "consume or remove messages, or raise the limit", evidence, "%d producers are blocked by flow control: %s", len(evidence), cause)
+	const remedy = "consume or remove messages, or raise the limit"
+	if limit := q.b.SendLimit(q.d.Destination); evidence != nil {
+		q.addReason("blockedProducers", remedy, evidence, "%d producers are blocked by flow control: %s", len(evidence), cmp.Or(limit, cause))
+	} else if limit != "" {
+		q.addReason("noSpace", remedy, nil, "flow control would block or refuse the next send: %s", limit)
 	}
 }
 
