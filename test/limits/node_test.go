@@ -4,6 +4,7 @@ package limits
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -24,8 +24,8 @@ import (
 )
 
 // memoryCap is the resident memory that a node may reach, in bytes. Each test fails if the kernel's record of the
-// node's peak is higher. Only TestContainer can make the kernel enforce the cap: a control group needs privileges, and RLIMIT_DATA also
-// counts memory that the node has returned.
+// node's peak is higher. Only TestContainer and TestMixedLoads make the kernel enforce a cap: a control group needs
+// privileges, and RLIMIT_DATA also counts memory that the node has returned.
 const memoryCap = 512 << 20
 
 // A node is a process with the default limits and one connector for all protocols.
@@ -216,17 +216,30 @@ func (n *node) awaitIdle() time.Duration {
 	return last
 }
 
-var peakLine = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
-
 // peakMemory returns the highest resident memory so far, in bytes.
 func (n *node) peakMemory() int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid))
+	m, err := residentMemory(n.pid)
 	check(n.t, err)
-	m := peakLine.FindSubmatch(text)
-	if m == nil {
-		n.t.Fatal("the node has ended")
+	return m.peak
+}
+
+// A residence is the resident memory of a process, in bytes.
+type residence struct {
+	peak, now int
+	files     int // the part of now that is mapped from files, such as the program
+}
+
+var residentLines = regexp.MustCompile(`(?s)VmHWM:\s*(\d+) kB.*VmRSS:\s*(\d+) kB.*RssFile:\s*(\d+) kB`)
+
+func residentMemory(pid int) (r residence, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return r, err
 	}
-	kb, err := strconv.Atoi(string(m[1]))
-	check(n.t, err)
-	return kb << 10
+	m := residentLines.FindStringSubmatch(string(text))
+	if m == nil {
+		return r, errors.New("the node has ended")
+	}
+	_, err = fmt.Sscan(strings.Join(m[1:], " "), &r.peak, &r.now, &r.files)
+	return residence{r.peak << 10, r.now << 10, r.files << 10}, err
 }
