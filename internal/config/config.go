@@ -54,6 +54,7 @@ type Config struct {
 	StopTimeout time.Duration  // how long a graceful stop may take before connections are closed
 	CheckPeriod time.Duration  // between checks for changed configuration files; 0 disables them
 	Quotas      limits.Quotas  // limits on the objects that clients create; zero fields take their defaults
+	Rates       limits.Rates   // limits on what each user sends
 	MemoryLimit int64          // bytes; the soft limit for the Go runtime, and the base of memory percentages
 	granted     int64          // bytes; the memory limit of the container or service, or 0
 

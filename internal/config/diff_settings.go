@@ -136,6 +136,8 @@ func (all settingGroups) addSingle(c *Config) {
 			return class{partPolicies, Immediately}
 		case strings.HasPrefix(name, "messaging."):
 			return class{partMessaging, Restart}
+		case strings.HasSuffix(name, "PerSecondPerUser"):
+			return class{partLimits, Immediately}
 		case strings.HasPrefix(name, "usage."):
 			return class{partLimits, Restart}
 		}
@@ -156,12 +158,14 @@ func (all settingGroups) addSingle(c *Config) {
 }
 
 func (c *Config) singleValues() valueMap {
-	v := valuesOf(*c, "File", "AccessFiles", "AccessMissing", "Transports", "Networks", "Console.Policy",
+	v := valuesOf(*c, "File", "AccessFiles", "AccessMissing", "Transports", "Networks", "Console.Policy", "Rates",
 		"Messaging.Policies.Entries", "Messaging.Policies.Default", "Messaging.Policies.Redelivery", "Messaging.Policies.DefaultRedelivery",
 		"Messaging.Policies.DropExceeded", "Messaging.Policies.DropUnmatched", "Messaging.Destinations",
 		"Messaging.Virtual.Topics", "Messaging.Virtual.Composites", "Messaging.Virtual.Mirror", "Messaging.Virtual.EarlierMirrors")
 	v["messaging.sendToDlqIfMaxRetriesExceeded"] = value{text: strconv.FormatBool(c.Messaging.Policies.DropExceeded == "")}
 	v["messaging.fallbackToDeadLetter"] = value{text: strconv.FormatBool(c.Messaging.Policies.DropUnmatched == "")}
+	v["usage.maxMessagesPerSecondPerUser"] = value{text: c.Rates.Messages.String()}
+	v["usage.maxBytesPerSecondPerUser"] = value{text: c.Rates.Bytes.String()}
 	w := &c.Report().written
 	restrictions := *cmp.Or(c.Console.Policy, new(webaccess.Policy))
 	if c.Access != nil || c.Console.Users != nil {

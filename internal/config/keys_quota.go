@@ -11,7 +11,7 @@ import (
 
 const perUserSyntax = " The value is a number for every user, exceptions, or both: `100, orders=5000, admin=0`. 0 means no limit. See [access.md](../access.md#limits-per-user). Quorate only."
 
-// quotaKeys limit the objects that clients create.
+// quotaKeys limit the objects that clients create, and the rates at which they send.
 var quotaKeys = []Key{
 	quotaKey("maxDestinations", "max-destinations", limits.Destinations, func(q *limits.Quotas) *int { return &q.Destinations },
 		"Maximum number of queues, topics and temporary destinations. A client cannot create more. Stored queues are always loaded."),
@@ -25,12 +25,16 @@ var quotaKeys = []Key{
 		"Maximum total number of destinations that wildcard and composite consumers receive from, summed over these consumers. A queue counts as one destination, and a topic counts as a tenth."),
 	quotaKey("maxUnusedTopics", "max-unused-topics", limits.UnusedTopics, func(q *limits.Quotas) *int { return &q.UnusedTopics },
 		"Maximum number of topics that are kept in memory although no consumer subscribes to them by their exact name. Beyond this limit, the least recently used topics are removed, which resets their statistics."),
-	perUserKey("maxConnectionsPerUser", "max-connections-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserConnections },
+	perUserKey("maxConnectionsPerUser", "max-connections-per-user", parseCount, func(c *Config) *limits.PerUser { return &c.Quotas.UserConnections },
 		"Maximum number of connections per user, on all connectors together."),
-	perUserKey("maxDestinationsPerUser", "max-destinations-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserDestinations },
+	perUserKey("maxDestinationsPerUser", "max-destinations-per-user", parseCount, func(c *Config) *limits.PerUser { return &c.Quotas.UserDestinations },
 		"Maximum number of existing queues, topics and temporary destinations that one user has created."),
-	perUserKey("maxSubscriptionsPerUser", "max-subscriptions-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserSubscriptions },
+	perUserKey("maxSubscriptionsPerUser", "max-subscriptions-per-user", parseCount, func(c *Config) *limits.PerUser { return &c.Quotas.UserSubscriptions },
 		"Maximum number of consumers and durable subscriptions per user. A durable subscription counts for the user who created it."),
+	perUserKey("maxMessagesPerSecondPerUser", "max-messages-per-second-per-user", parseCount, func(c *Config) *limits.PerUser { return &c.Rates.Messages },
+		"Maximum number of messages that one user sends in a second, on all connections together. Further sends wait. A reload applies it."),
+	perUserKey("maxBytesPerSecondPerUser", "max-bytes-per-second-per-user", parseBytes, func(c *Config) *limits.PerUser { return &c.Rates.Bytes },
+		"Maximum bytes that one user sends in a second, on all connections together. A number may have a unit, as in `10 mb`. Further sends wait. A reload applies it."),
 }
 
 func usageKey(attribute, flag string) Key {
@@ -48,11 +52,11 @@ func quotaKey(attribute, flag string, standard int, field func(*limits.Quotas) *
 	return k
 }
 
-func perUserKey(attribute, flag string, field func(*limits.Quotas) *limits.PerUser, doc string) Key {
+func perUserKey(attribute, flag string, parse func(string) (int64, error), field func(*Config) *limits.PerUser, doc string) Key {
 	k := usageKey(attribute, flag)
 	k.Type, k.Default, k.Doc = "list of words", "0", doc+perUserSyntax
 	k.set = func(t *target, s string) (note string, err error) {
-		*field(&t.cfg.Quotas), err = parsePerUser(s)
+		*field(t.cfg), err = parsePerUser(s, parse)
 		return "", err
 	}
 	return k
@@ -60,8 +64,8 @@ func perUserKey(attribute, flag string, field func(*limits.Quotas) *limits.PerUs
 
 // limitAnonymousUser applies the exceptions for anonymousUser to the name under which the broker counts anonymous clients.
 func (l *loader) limitAnonymousUser() {
-	a, q := &l.target.access, &l.target.cfg.Quotas
-	for _, p := range []limits.PerUser{q.UserConnections, q.UserDestinations, q.UserSubscriptions} {
+	a, q, r := &l.target.access, &l.target.cfg.Quotas, &l.target.cfg.Rates
+	for _, p := range []limits.PerUser{q.UserConnections, q.UserDestinations, q.UserSubscriptions, r.Messages, r.Bytes} {
 		_, explicit := p.Users[limits.UserKey("")]
 		if n, named := p.Users[limits.UserKey(a.user)]; named && a.anonymous && !explicit {
 			p.Users[limits.UserKey("")] = n
@@ -69,14 +73,16 @@ func (l *loader) limitAnonymousUser() {
 	}
 }
 
+func parseCount(s string) (int64, error) { return strconv.ParseInt(s, 10, 32) }
+
 // parsePerUser reads a value such as "100, orders=5000".
-func parsePerUser(s string) (p limits.PerUser, err error) {
+func parsePerUser(s string, parse func(string) (int64, error)) (p limits.PerUser, err error) {
 	for item := range strings.SplitSeq(s, ",") {
 		at := strings.LastIndexByte(item, '=')
 		user := strings.TrimSpace(item[:max(at, 0)])
-		n, err := strconv.ParseUint(strings.TrimSpace(item[at+1:]), 10, 31)
+		n, err := parse(strings.TrimSpace(item[at+1:]))
 		switch {
-		case err != nil || at >= 0 && user == "":
+		case err != nil, n < 0, n > math.MaxInt, at >= 0 && user == "":
 			return limits.PerUser{}, fmt.Errorf("%q is not a limit: expected a number or USER=NUMBER, as in \"100, orders=5000\"", clip(item))
 		case at < 0:
 			p.Default = int(n)

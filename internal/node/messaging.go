@@ -26,8 +26,8 @@ func Messaging(cfg *config.Config) (master.Config, error) {
 	}
 	return master.Config{
 		Name: cfg.BrokerName, Policies: m.Policies, Limits: brokerLimits(cfg), Bin: master.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
-		Destinations: config.Destinations(m.Destinations),
-		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, AdviseAnonymous: m.AdviseAnonymous, UserIDs: m.UserIDs,
+		Destinations: config.Destinations(m.Destinations), Rates: cfg.Rates,
+		NoScheduler: !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, AdviseAnonymous: m.AdviseAnonymous, UserIDs: m.UserIDs,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
 		Stamp: m.Stamp, Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
 		SelectorCache: master.SelectorCache(m.SelectorCache), Statistics: master.StatisticsPlugin{Enabled: m.Statistics, DataDirectory: cfg.DataDir},

@@ -46,6 +46,7 @@ func (n *Node) readCandidate() (*candidate, error) {
 	old := n.running.Load()
 	c := &candidate{running: &running{cfg: cfg, report: cfg.Report(), messaging: old.messaging}}
 	c.messaging.Policies, c.messaging.Virtual, c.messaging.Destinations = messaging.Policies, messaging.Virtual, messaging.Destinations
+	c.messaging.Rates = messaging.Rates
 	if err := c.level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func newWarnings(old, next *config.Report) (texts []string) {
 func (c *candidate) passTo(n *Node, method func(*master.Broker, master.Rules) error) error {
 	b, err := n.masterBroker()
 	if err == nil {
-		err = method(b, master.Rules{Policies: c.messaging.Policies, Virtual: c.messaging.Virtual, Destinations: c.messaging.Destinations})
+		err = method(b, master.Rules{Policies: c.messaging.Policies, Virtual: c.messaging.Virtual, Destinations: c.messaging.Destinations, Rates: c.messaging.Rates})
 	}
 	if e, ok := errors.AsType[*master.PriorityError](err); ok {
 		c.refuse("prioritizedMessages", e)

@@ -23,6 +23,7 @@ type quorate struct {
 	processes
 	otherBuild bool // run the binary named by QUORATE_BENCH_BINARY
 	route      route
+	flags      []string    // further flags of the nodes
 	patient    bool        // OpenWire clients need not send keep-alives
 	hosts      []proc.Host // nil for loopback
 	dir        string
@@ -105,7 +106,7 @@ func (q *quorate) Start(dir string) error {
 			return err
 		}
 		argv := append(slices.Clone(q.hosts[i].Prefix), bin, "console", "--config", d+".xml", "--console", q.console[i])
-		if err := q.start(d+".log", proc.ConsoleLogin, argv...); err != nil {
+		if err := q.start(d+".log", proc.ConsoleLogin, append(argv, q.flags...)...); err != nil {
 			return err
 		}
 	}
@@ -222,13 +223,15 @@ func (q *quorate) Subscriber(topic, name string, prefetch int) (consumer, error)
 
 // Limited returns a producer of non-persistent messages for a queue without consumers. The producer
 // soon reaches tempLimit.
-func (q *quorate) Limited(name string, size int) (producer, error) {
+func (q *quorate) Limited(name string, size int, persistent bool) (producer, error) {
 	c, err := q.dialMaster("")
 	if err != nil {
 		return nil, err
 	}
 	c.producer([]destination{queue(name)}, "", 100, size)
-	c.sendHeaders[0] = bytes.Replace(c.sendHeaders[0], []byte("persistent:true\n"), []byte("persistent:false\n"), 1)
+	if !persistent {
+		c.sendHeaders[0] = bytes.Replace(c.sendHeaders[0], []byte("persistent:true\n"), []byte("persistent:false\n"), 1)
+	}
 	return c, nil
 }
 

@@ -23,8 +23,12 @@ var faults = []fault{
 	{"a consumer of the same queue that takes 100 ms per message", sharedQueue, slowConsumer(sharedQueue.destinations()[0])},
 	{"a durable subscriber of the same topic that takes 100 ms per message", sharedTopic, slowConsumer(sharedTopic.destinations()[0])},
 	{"a consumer of another queue that rejects every message", ownQueues, rejectingConsumer},
-	{"a producer blocked by flow control", ownQueues, blockedProducer},
+	{"a producer blocked by flow control", ownQueues, blockedProducer(false)},
+	{fullStore, ownQueues, blockedProducer(true)},
 }
+
+// fullStore names the fault for which both brokers have a storeUsage of smallStore bytes.
+const fullStore, smallStore = "another queue that has filled the store", 64 << 20
 
 // A disturbance is a started fault, or its well-behaved equivalent.
 type disturbance interface {
@@ -132,13 +136,19 @@ func stalledConsumer(s system, l load, bad bool) (disturbance, error) {
 	return startConsumer(s, l, sideQueue, 10_000, newTally())
 }
 
-// blockedProducer fills the space for non-persistent messages and is then blocked by flow control.
-func blockedProducer(s system, load load, bad bool) (disturbance, error) {
-	if !bad {
-		return harmless{}, nil
+// blockedProducer fills the space for persistent or non-persistent messages, and is then blocked by flow control.
+func blockedProducer(persistent bool) func(system, load, bool) (disturbance, error) {
+	return func(s system, l load, bad bool) (disturbance, error) {
+		if !bad {
+			return harmless{}, nil
+		}
+		return blockProducer(s, l, persistent)
 	}
+}
+
+func blockProducer(s system, load load, persistent bool) (disturbance, error) {
 	l, ok := s.(interface {
-		Limited(name string, size int) (producer, error)
+		Limited(name string, size int, persistent bool) (producer, error)
 	})
 	if !ok {
 		return nil, errors.New("no limit is set up for this broker")
@@ -152,7 +162,7 @@ func blockedProducer(s system, load load, bad bool) (disturbance, error) {
 		if ended {
 			return nil
 		}
-		p, err := l.Limited("limited", load.size)
+		p, err := l.Limited("limited", load.size, persistent)
 		if err != nil {
 			return nil
 		}

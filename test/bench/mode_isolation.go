@@ -81,7 +81,14 @@ func (t trial) round(round int) (baseline, faulty result, err error) {
 
 // withScene starts an instance and its clients, calls f, and returns the instance's verified result.
 func (t trial) withScene(id string, bad bool, f func(*scene) error) (r result, err error) {
-	err = withSystem(t.system, filepath.Join(t.dir, id), func(s system) error {
+	s, err := newSystem(t.system)
+	if err != nil {
+		return r, err
+	}
+	if q, ok := s.(interface{ nodes() *quorate }); ok && t.fault.name == fullStore {
+		q.nodes().flags = []string{"--store-usage", fmt.Sprint(smallStore)}
+	}
+	err = runSystem(s, filepath.Join(t.dir, id), func(s system) error {
 		sc, err := openScene(s, t.load, t.fault, bad)
 		if err != nil {
 			return err

@@ -2,6 +2,9 @@ package limits
 
 import (
 	"cmp"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
@@ -84,6 +87,24 @@ func (p *PerUser) Of(key string) int {
 	}
 	return p.Default
 }
+
+// IsSet reports whether some user may have a limit.
+func (p *PerUser) IsSet() bool { return p.Default != 0 || len(p.Users) > 0 }
+
+// String returns the limit as a configuration writes it.
+func (p PerUser) String() string {
+	text := strconv.Itoa(p.Default)
+	for _, user := range slices.Sorted(maps.Keys(p.Users)) {
+		text += ", " + user + "=" + strconv.Itoa(p.Users[user])
+	}
+	return text
+}
+
+// Rates limit what each user sends in a second.
+type Rates struct{ Messages, Bytes PerUser }
+
+// Any reports whether some user may have a rate limit.
+func (r *Rates) Any() bool { return r.Messages.IsSet() || r.Bytes.IsSet() }
 
 // UserKey returns the name under which the resources of a user are counted. It ignores the differences
 // that LDAP servers ignore: case, spacing and equivalent characters.

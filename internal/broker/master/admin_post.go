@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -97,8 +98,12 @@ func (b *Broker) senderConn(ctx context.Context, to message.Destination) (*local
 	c := ms.operatorConn(ctx)
 	operator, _ := ctx.Value(operatorKey{}).(string)
 	c.scheduledBy = byOperator + operator
+	if operator != "" { // the node's own user has no rate limit
+		c.rated.Store(new(limits.UserKey(userOf(ctx))))
+	}
 	if user := scopeOf(ctx); user != nil {
 		c.Principal.Store(user.Principal.Load())
+		c.rated.Store(new(limits.UserKey(user.UserID())))
 	}
 	return c, nil
 }

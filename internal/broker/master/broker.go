@@ -25,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -41,6 +42,7 @@ type Config struct {
 	Name     string
 	URL      string // the URL at which clients reach the broker; used in advisories
 	Policies policy.Set
+	Rates    limits.Rates
 	Access   func() *access.Guard // returns the current users and permissions, never nil; a nil function disables access control
 	Limits   Limits
 	Bin      Bin

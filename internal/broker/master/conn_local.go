@@ -73,6 +73,8 @@ type connection struct {
 
 	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit
 
+	rated atomic.Pointer[string] // see ratedUser
+
 	missedEpoch atomic.Pointer[routeEpoch] // see awaitEarlierSends
 
 	charge  charge

@@ -150,7 +150,7 @@ func (rs *resources) init(configured *limits.Quotas) {
 	rs.reserved = map[*localConn]int{}
 	q := rs.quotas.WithDefaults(0)
 	perUser := func(p limits.PerUser, noun, key string) *userLimit {
-		if p.Default == 0 && len(p.Users) == 0 {
+		if !p.IsSet() {
 			return nil
 		}
 		return &userLimit{p, noun, key, map[string]int{}, map[string]int{}}

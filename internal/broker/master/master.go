@@ -52,6 +52,7 @@ type master struct {
 	importing   atomic.Bool  // see restoreWithNotes
 	retained    retainedStore
 	bin         recycleBin
+	rates       userRates
 	deadLetters deadLetterRouter
 	admin       admin
 	replayTurns replayTurns
@@ -83,7 +84,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.noted.last.Store(cfg.History.Noted())
 	ms.durables.master, ms.sessions.master = ms, ms
 	ms.registry.master, ms.upgrade.master, ms.temps.master, ms.collector.master = ms, ms, ms, ms
-	rules, err := newRuleSet(ms, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations}, 1)
+	rules, err := newRuleSet(ms, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations, cfg.Rates}, 1)
 	if err != nil {
 		return nil, err
 	}

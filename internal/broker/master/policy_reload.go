@@ -47,7 +47,7 @@ func (b *Broker) CheckReload(rules Rules) error {
 	return ms.reloader.checkRules(next)
 }
 
-// Reload replaces the policies and the virtual destinations until Stop, and creates the
+// Reload replaces the policies, the virtual destinations and the rates until Stop, and creates the
 // destinations that rules adds or whose creation has failed. It closes no connection and deletes no
 // destination. If it returns an error, nothing has changed. DESIGN.md describes when each setting
 // takes effect. An error of KindInUse names the consumers that prevent a change of the virtual topics.

@@ -3,6 +3,7 @@ package master
 import (
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -13,6 +14,7 @@ type Rules struct {
 	Policies     policy.Set
 	Virtual      policy.Virtual // PathSeparators cannot change
 	Destinations []message.Destination
+	Rates        limits.Rates
 }
 
 // A ruleSet is the compiled form of Rules. It is immutable. A reload replaces the master's ruleSet

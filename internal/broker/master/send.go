@@ -46,6 +46,9 @@ const hugeBody = 32 << 20
 
 // sendTo implements Send and its variants.
 func (c *localConn) sendTo(send outgoing, tx *transaction, done func(error)) error {
+	if err := c.awaitRate(send.msg); err != nil {
+		return err
+	}
 	if tx != nil {
 		return c.sendIn(tx, send, done)
 	}

@@ -36,6 +36,7 @@ type SenderStats struct {
 	Messages, Bytes uint64              // accepted since this node became master
 	Rate, ByteRate  float64             // per second, over the last five to ten seconds
 	Last            time.Time
+	Limit           RateLimit // of the user
 }
 
 // sendMeters holds the meters of the most active senders.
@@ -48,6 +49,7 @@ type sendMeters struct {
 type sendMeter struct {
 	from   store.Client
 	to     message.Destination
+	rated  string          // see ratedUser
 	closed <-chan struct{} // of the connection; nil for the sum of closed connections
 
 	mu      sync.Mutex
@@ -126,19 +128,19 @@ func (s *sendMeters) add(c *localConn, to message.Destination, counts sendCounts
 	if s.n >= maxSendMeters && s.all[to][from] == nil {
 		s.evict(counts.last)
 	}
-	m := s.meter(from, to, c.done)
+	m := s.meter(from, to, c.ratedUser(), c.done)
 	m.add(counts)
 	return m
 }
 
 // meter finds or creates a meter. mu is held.
-func (s *sendMeters) meter(from store.Client, to message.Destination, closed <-chan struct{}) *sendMeter {
+func (s *sendMeters) meter(from store.Client, to message.Destination, rated string, closed <-chan struct{}) *sendMeter {
 	m := s.all[to][from]
 	if m != nil {
 		return m
 	}
 	from.ClientID, from.User, to.Name = strings.Clone(from.ClientID), strings.Clone(from.User), strings.Clone(to.Name) // they may be parts of long texts
-	m = &sendMeter{from: from, to: to, closed: closed}
+	m = &sendMeter{from: from, to: to, rated: rated, closed: closed}
 	senders := s.all[to]
 	put(&senders, from, m)
 	put(&s.all, to, senders)
@@ -188,7 +190,7 @@ func (s *sendMeters) sumClosed(now int64) {
 		if host, _, err := net.SplitHostPort(sum.Remote); err == nil {
 			sum.Remote = host
 		}
-		s.meter(sum, m.to, nil).add(s.remove(m))
+		s.meter(sum, m.to, m.rated, nil).add(s.remove(m))
 	}
 	for _, m := range s.meters() {
 		if m.isSum() && now-m.read().last > goneSenderAge.Milliseconds() {
@@ -215,13 +217,13 @@ func (s *sendMeters) evict(now int64) {
 	}
 }
 
-func (s *sendMeters) list(now int64) []SenderStats {
+func (s *sendMeters) list(now int64, limitOf func(user string) RateLimit) []SenderStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sumClosed(now)
 	return describe(s.meters(), func(m *sendMeter) SenderStats {
 		c := m.read()
-		st := SenderStats{Client: m.from, To: m.to, Messages: uint64(c.total.messages), Bytes: uint64(c.total.bytes), Last: time.UnixMilli(c.last)}
+		st := SenderStats{Client: m.from, To: m.to, Messages: uint64(c.total.messages), Bytes: uint64(c.total.bytes), Last: time.UnixMilli(c.last), Limit: limitOf(m.rated)}
 		st.Rate, st.ByteRate = c.rates(now)
 		return st
 	})
@@ -252,7 +254,7 @@ func (b *Broker) SendersOf(d message.Destination) []SenderStats {
 		return nil
 	}
 	leads := map[message.Destination]bool{d: true}
-	all := slices.DeleteFunc(ms.senders.list(ms.now()), func(s SenderStats) bool {
+	all := slices.DeleteFunc(ms.senders.list(ms.now(), ms.rateLimitOf), func(s SenderStats) bool {
 		if _, known := leads[s.To]; !known {
 			leads[s.To] = ms.router.leadsTo(s.To, d)
 		}

@@ -20,6 +20,11 @@ type Producer struct {
 	Sent        uint64    `json:"sent"`  // since this node became master
 	Bytes       uint64    `json:"bytes"` // of their bodies
 	LastSend    time.Time `json:"lastSend"`
+
+	// The rate limit of the user, on all its connections together; absent if there is none.
+	MessageLimit int  `json:"maxMessagesPerSecond,omitempty"`
+	ByteLimit    int  `json:"maxBytesPerSecond,omitempty"`
+	Throttled    bool `json:"throttled,omitempty"` // the limit has delayed a send of the user within the last five seconds
 }
 
 var producerRoutes = []route{
@@ -38,7 +43,8 @@ func producersOf(c *call) (any, error) {
 
 func producerOf(s *master.SenderStats) Producer {
 	return Producer{Connection: s.Connection, Client: s.ClientID, User: s.User, Address: s.Remote, Protocol: s.Protocol, Destination: s.To.String(),
-		Rate: s.Rate, ByteRate: s.ByteRate, Sent: s.Messages, Bytes: s.Bytes, LastSend: s.Last}
+		Rate: s.Rate, ByteRate: s.ByteRate, Sent: s.Messages, Bytes: s.Bytes, LastSend: s.Last,
+		MessageLimit: s.Limit.Messages, ByteLimit: s.Limit.Bytes, Throttled: s.Limit.Throttled}
 }
 
 // destinationWithSenders is destinationOf, but also counts the clients that send without a producer for d.
