@@ -29,11 +29,16 @@ func (u Use) String() string { return useNames[u] }
 // others. Under pressure, the limit falls until it stops those that hold the most, while smaller ones still find room.
 const heldPerFree = 3
 
+// floorDivisor gives the part of the budget that requests, deliveries and transactions leave free. They have so many holders
+// that they would otherwise take everything, and no consumer or operator could connect.
+const floorDivisor = 8
+
 // An Account is the memory of one holder, such as a connection. It is safe for concurrent use. A nil Account has no limit.
 type Account struct {
-	b    *Budget
-	use  Use
-	held atomic.Int64
+	b     *Budget
+	use   Use
+	floor int64 // bytes that do not count as free
+	held  atomic.Int64
 }
 
 // Account returns an empty account. It needs no closing, but its holder must give back what it has taken. A nil Budget returns nil.
@@ -41,7 +46,11 @@ func (b *Budget) Account(u Use) *Account {
 	if b == nil {
 		return nil
 	}
-	return &Account{b: b, use: u}
+	a := &Account{b: b, use: u}
+	if u <= Transactions {
+		a.floor = b.size / floorDivisor
+	}
+	return a
 }
 
 // Take adds n bytes if the account may hold that much, and reports whether it did.
@@ -68,7 +77,7 @@ func (a *Account) Give(n int64) { a.Force(-n) }
 
 func (a *Account) add(n int64) (held, free int64) {
 	a.b.used[a.use].Add(n)
-	return a.held.Add(n), a.b.free.Add(-n)
+	return a.held.Add(n), a.b.free.Add(-n) - a.floor
 }
 
 // Held returns the bytes of the account.
@@ -81,7 +90,7 @@ func (a *Account) Held() int64 {
 
 // Fits reports whether Take would now succeed.
 func (a *Account) Fits(n int64) bool {
-	return a == nil || a.held.Load()+n <= heldPerFree*(a.b.free.Load()-n)
+	return a == nil || a.held.Load()+n <= heldPerFree*(a.b.free.Load()-a.floor-n)
 }
 
 // Full reports whether the account has reached its limit.

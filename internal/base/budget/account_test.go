@@ -25,7 +25,7 @@ func TestAccountsStayWithinTheBudgetAndLeaveRoom(t *testing.T) {
 		}
 		fill(all, 1<<10)
 		used, each := b.Used(Requests), all[0].Held()
-		if want := b.Size() * 3 * int64(holders) / (3*int64(holders) + 1); used > want || used < want*99/100 {
+		if want := b.Size() / 8 * 7 * 3 * int64(holders) / (3*int64(holders) + 1); used > want || used < want*99/100 {
 			t.Errorf("%d holders have %d bytes, want %d", holders, used, want)
 		}
 		if !all[0].Full() && all[0].Fits(1<<10) || !b.Account(Requests).Take(each/5) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/relaywire"
@@ -17,6 +18,8 @@ type connection struct {
 	number uint64
 	login  relaywire.Login
 	will   savedWill
+
+	account *budget.Account // of the sends that exceed the window
 
 	established bool // the master has accepted the login
 	ended       bool // the master has ended the connection
@@ -67,7 +70,7 @@ func (ec *connection) isOpen() bool { return ec.established && !ec.closing && !e
 // newConn registers a connection. mu is held.
 func (e *Edge) newConn(info broker.ConnInfo, p *broker.Principal, out broker.Outlet) *line {
 	e.lastConn++
-	ec := &connection{e: e, number: e.lastConn}
+	ec := &connection{e: e, number: e.lastConn, account: e.host.Budget.Account(budget.Requests)}
 	c := &line{Client: new(broker.Client), ec: ec}
 	c.Init(e.host, info, out)
 	c.Principal.Store(p)

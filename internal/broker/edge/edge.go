@@ -48,6 +48,7 @@ type Edge struct {
 	lastConn   uint64
 	lastNumber uint64
 	sendBytes  int           // size of the unanswered sends
+	excess     int           // unanswered sends that exceed the window
 	idle       chan struct{} // closed when no request is unanswered; nil if no goroutine waits
 }
 

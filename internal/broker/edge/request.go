@@ -26,6 +26,7 @@ type request struct {
 	started chan error    // with relaywire.FlagAwaited: receives nil when the request is accepted, or its refusal
 
 	// Guarded by Edge.mu.
+	excess   bool    // the send exceeds the window of all connections, and is charged to its connection
 	once     bool    // a repetition could have another effect
 	owned    bool    // see relaywire.CallRule.Owned
 	sent     bool    // a master may have executed the request
@@ -66,6 +67,10 @@ func (e *Edge) register(q *request) {
 	e.lastNumber++
 	q.Number = e.lastNumber
 	e.requests[q.Number] = q
+	if q.excess = q.bytes > 0 && !e.windowHas(q.bytes); q.excess {
+		e.excess++
+		q.ec.account.Force(relayedCopies * int64(q.bytes))
+	}
 	e.sendBytes += q.bytes
 	q.from.sendBytes += q.bytes
 	if s := q.ec.salvage; s != nil {
@@ -89,6 +94,10 @@ func (e *Edge) report(ec *connection, q relaywire.Request) {
 // forget removes a request. mu is held.
 func (e *Edge) forget(q *request) {
 	delete(e.requests, q.Number)
+	if q.excess {
+		e.excess--
+		q.ec.account.Give(relayedCopies * int64(q.bytes))
+	}
 	if c := q.from; q.bytes > 0 {
 		e.sendBytes -= q.bytes
 		if c.sendBytes -= q.bytes; c.space != nil {

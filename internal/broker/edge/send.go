@@ -4,7 +4,9 @@ import (
 	"hash/maphash"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/relaywire"
@@ -13,8 +15,13 @@ import (
 
 const (
 	// lineWindow limits the bytes of the unanswered sends of one request queue, and limits.InFlightMemory those
-	// of all connections. A request queue may always have one unanswered send.
+	// of all connections. Beyond that, a request queue may have one unanswered send, which draws on the node's budget.
 	lineWindow = 1 << 20
+	// relayedCopies is the charge for such a send relative to its size. The master keeps a copy, and cannot refuse
+	// those of any edge.
+	relayedCopies = 4
+	// smallSend is the size in bytes up to which such a send needs no free memory.
+	smallSend = 8 << 10
 	// sendOverhead is the memory of an unanswered send, excluding the message.
 	sendOverhead = 400
 	// maxAccepting limits the destinations that a connection remembers as accepting its messages.
@@ -114,6 +121,7 @@ func (c *line) awaitWindow(n int) error {
 		c.ec.e.mu.Unlock()
 		select {
 		case <-space:
+		case <-time.After(budget.LongestPoll): // another connection may have returned memory
 		case <-c.Ctx.Done():
 			return broker.ErrConnectionClosed
 		}
@@ -123,14 +131,21 @@ func (c *line) awaitWindow(n int) error {
 // windowFull returns nil if a send of n bytes fits into the windows. Otherwise it returns a channel
 // that is closed at the next answer to a send of the request queue. Edge.mu is held.
 func (c *line) windowFull(n int) <-chan struct{} {
-	fits := c.sendBytes+n <= lineWindow && c.ec.e.sendBytes+n <= int(c.Budget().Of(limits.InFlightMemory))
-	if fits || c.sendBytes == 0 {
+	e := c.ec.e
+	fits := c.sendBytes+n <= lineWindow && e.windowHas(n)
+	affordable := n <= smallSend || e.excess == 0 || c.ec.account.Fits(relayedCopies*int64(n))
+	if fits || c.sendBytes == 0 && (e.windowHas(n) || affordable) {
 		return nil
 	}
 	if c.space == nil {
 		c.space = make(chan struct{})
 	}
 	return c.space
+}
+
+// windowHas reports whether n more bytes fit into the window of all connections. mu is held.
+func (e *Edge) windowHas(n int) bool {
+	return e.sendBytes+n <= int(e.host.Budget.Of(limits.InFlightMemory))
 }
 
 // isRequest reports whether a message is a request to the broker itself. Its confirmation promises

@@ -67,7 +67,6 @@ type connection struct {
 	scheduledBy string // the propOwner of an internal connection without permissions
 
 	unackedBytes atomic.Int64 // see countUnacked
-	blockedBytes atomic.Int64 // see overBlockedLimit
 	stall        stall
 	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
 

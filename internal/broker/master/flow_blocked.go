@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -63,11 +61,9 @@ type blockedSend struct {
 	since   time.Time
 	timer   *time.Timer   // runs for timeout if that is positive, or until the next check for a disconnect
 	timeout time.Duration // 0: no limit; negative: the send fails without waiting
-	size    int64         // its part of the blockedBytes of u and c
 	used    volume        // of the full queue; see passesLimit
 	changed time.Time     // when used was first seen
 	logged  bool
-	excess  bool // see overBlockedLimit
 	failed  bool // the send was refused, or its connection ended
 }
 
@@ -86,34 +82,12 @@ func (c *localConn) sendTimeout(kind sendKind) time.Duration {
 	return toolSendTimeout
 }
 
-// ownBlockedBytes is the part of a connection's blocked sends that other connections cannot take; see overBlockedLimit.
-const ownBlockedBytes = 2 << 20
-
-// overBlockedLimit reports whether a send fails at once, given the bytes of the blocked sends of its connection and of all.
-// Each session or link can have one. A node that stopped reading instead would miss the acknowledgements that free them.
-// A refusal loses a send that requests no confirmation, so other connections do not count against it.
-func (u *usage) overBlockedLimit(s *outgoing, own, all int64) bool {
-	limit := u.master.share(limits.BlockedSendMemory)
-	overShare := own > ownBlockedBytes && all > limit
-	return own > limit || overShare && s.kind != unconfirmedSend
-}
-
-// maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.
-const maxUnbudgeted = 2 * budget.FreeInput
-
 // block registers a blocked request whose first message is s, logs a warning and emits the events.
 func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s *outgoing) *blockedSend {
 	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.master)), since: time.Now(), timeout: c.sendTimeout(s.kind)}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
-	if size := s.msg.Size(); size <= maxUnbudgeted {
-		b.size = int64(size)
-	}
-	own, all := c.blockedBytes.Add(b.size), u.blockedBytes.Add(b.size)
-	if b.size > 0 && u.overBlockedLimit(s, own, all) {
-		b.timeout, b.excess = -1, true
-	}
 	if b.timeout > 0 {
 		b.timer = time.NewTimer(b.timeout)
 	} else if b.timeout == 0 && s.kind != unconfirmedSend {
@@ -179,8 +153,6 @@ func (b *blockedSend) refuse() error {
 	}
 	if b.timeout > 0 {
 		text += fmt.Sprintf("; timed out after %v", b.timeout)
-	} else if b.excess {
-		text += fmt.Sprintf("; the broker already has %d MiB of blocked sends, and over %d MiB from this connection", b.u.master.share(limits.BlockedSendMemory)>>20, ownBlockedBytes>>20)
 	}
 	return &broker.Error{Kind: broker.KindResourceLimit, Op: "send", Detail: text, NoSpace: true}
 }
@@ -196,8 +168,6 @@ func (b *blockedSend) stop() {
 // end unregisters the blocked send.
 func (b *blockedSend) end() {
 	b.u.blockedCount.Add(-1)
-	b.c.blockedBytes.Add(-b.size)
-	b.u.blockedBytes.Add(-b.size)
 	b.u.mu.Lock()
 	delete(b.u.blocked, b)
 	b.u.mu.Unlock()

@@ -13,8 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
@@ -747,36 +745,5 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 		r.must(r.b.Delete(t.Context(), "q"))
 		r.must(r.b.Purge(t.Context(), "small"))
 		time.Sleep(time.Second)
-	})
-}
-
-func TestBlockedSendsAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) {
-			limitedTo3(func(p *policy.Policy) { p.ProducerFlowControl = true })(c)
-			c.Limits.SendTimeout, c.Limits.Budget = time.Minute, budget.New(limits.BaseMemory/10)
-		})
-		c, m := r.connect(""), &message.Message{Destination: queueNamed("small"), Persistent: true, Body: make([]byte, 1<<20)}
-		c.sends(m.Destination, 1, 3)
-		fill := func(c *client, p broker.Producer, fit int) {
-			refusals, earlier := make(chan error, fit+1), len(r.b.Blocked())
-			for range fit + 1 {
-				go func() { refusals <- c.c.Session().Send(p, m, nil, nil) }()
-				synctest.Wait()
-			}
-			if n := len(r.b.Blocked()) - earlier; n != fit || len(refusals) != 1 {
-				t.Fatalf("%d sends are blocked and %d refused, want %d and 1", n, len(refusals), fit)
-			}
-			if err := <-refusals; !strings.Contains(err.Error(), "MiB of blocked sends") {
-				t.Error(err)
-			}
-		}
-		for range 2 { // the timeouts return the bytes
-			all := int(r.b.Budget().Of(limits.BlockedSendMemory)) / m.Size()
-			fill(c, broker.Producer{}, all)
-			fill(r.connect(""), broker.Producer{}, ownBlockedBytes/m.Size())
-			fill(r.connect(""), broker.Producer{NoReply: true}, all)
-			time.Sleep(2 * time.Minute)
-		}
 	})
 }

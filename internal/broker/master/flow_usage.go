@@ -32,7 +32,6 @@ type usage struct {
 	memory       atomic.Int64
 	inflow       inflow
 	blockedCount atomic.Int32  // senders that are blocked by these limits or by the limits of a queue
-	blockedBytes atomic.Int64  // see overBlockedLimit
 	wake         chan struct{} // holds a token when a sender has become blocked
 
 	retroactiveBytes, retroactiveTopics atomic.Int64 // of the retroactive buffers that have messages

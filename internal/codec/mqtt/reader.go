@@ -11,7 +11,7 @@ import (
 const (
 	smallBuffer = 512      // buffer size of a quiet connection
 	largeBuffer = 16 << 10 // size of the pooled buffer of a busy connection
-	chunk       = 64 << 10 // initial allocation for a large packet, which grows as bytes arrive
+	chunk       = 16 << 10 // initial allocation for a large packet, which grows as bytes arrive
 )
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, largeBuffer); return &b }}

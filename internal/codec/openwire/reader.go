@@ -170,7 +170,7 @@ func (r *Reader) take(n int) (b []byte, own bool, err error) {
 		r.pos += n
 		return r.buf[r.pos-n : r.pos], false, nil
 	}
-	b = append(make([]byte, 0, maxBuffer), r.buf[r.pos:r.end]...)
+	b = append(make([]byte, 0, max(r.end-r.pos, maxBuffer/4)), r.buf[r.pos:r.end]...)
 	r.pos = r.end
 	for len(b) < n {
 		if len(b) == cap(b) {

@@ -6,24 +6,17 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/base/limits"
 )
 
-// Waiting is the number of bytes that each connection may always queue behind blocked requests.
+// Waiting is the number of bytes that a client should have in flight, so that the node can queue them behind a blocked request.
 const Waiting = 1 << 20
 
 const (
 	takeOverDelay   = 20 * time.Millisecond // another goroutine takes over reading when a request has blocked for one to two times this duration
 	overhead        = 512                   // bytes charged for each request in addition to its message
-	recheckInterval = time.Second           // interval between checks for free space in the shared queue space, and of an unread socket
+	lineBytes       = 8 << 10               // bytes charged for the goroutine of a blocked request
+	recheckInterval = time.Second           // interval between checks for free memory, and of an unread socket
 )
-
-// usedPerFree limits a connection's part of a shared space to this multiple of the free bytes. One connection
-// thus leaves a quarter of that space to the others, and the next one a quarter of the rest.
-const usedPerFree = 3
-
-// sharedUsed is the number of bytes that all connections together have queued beyond Waiting.
-var sharedUsed atomic.Int64
 
 // A Line is a request queue. It holds requests that must be handled in order, such as those of one
 // session. A blocked Line does not delay other Lines. Turns.mu guards changes to its fields.
@@ -34,14 +27,13 @@ type Line struct {
 
 	busy    atomic.Bool // a request has blocked, and a dedicated goroutine handles the queued requests
 	waiting []job
+	charged int64 // for the request that has blocked first
 }
 
 // A job is a request that is queued in a Line.
 type job struct {
-	size   int
-	shared bool // size is charged to sharedUsed instead of Turns.bytes
-	handle func()
-	memory *requestMemory // of a large request that is not charged to sharedUsed
+	charged int64
+	handle  func()
 }
 
 // Turns dispatches requests, and keeps a connection reading while a request is blocked.
@@ -51,13 +43,13 @@ type job struct {
 // that request. It handles, in order, the requests that the new reader queues there, and stops when
 // the Line is empty.
 type Turns struct {
-	work   *sync.WaitGroup
-	read   func()
-	watch  func()                        // if not nil, runs on its own goroutine from the first blocked request until watched returns 0
-	input  **requestMemory               // where the reader keeps the memory of its current request; see Conn.Handle
-	budget atomic.Pointer[budget.Budget] // nil before the login, when all frames are small
-	closed atomic.Bool
-	reader atomic.Int64 // incremented each time another goroutine becomes the reader
+	work    *sync.WaitGroup
+	read    func()
+	watch   func()                         // if not nil, runs on its own goroutine from the first blocked request until watched returns 0
+	input   *requestMemory                 // of the reader's current request, if that is above smallInput; see Conn.Handle
+	account atomic.Pointer[budget.Account] // nil before the login, when all frames are small
+	closed  atomic.Bool
+	reader  atomic.Int64 // incremented each time another goroutine becomes the reader
 
 	current      atomic.Pointer[Line] // Line of the reader's current call, if that call may block
 	calls        atomic.Uint64        // number of such calls so far
@@ -68,8 +60,6 @@ type Turns struct {
 	busy      int       // number of busy Lines
 	queued    int       // number of jobs in all Lines
 	watching  bool      // watch is running
-	bytes     int       // queued bytes that are charged to this connection
-	shared    int       // queued bytes that are charged to sharedUsed
 	timer     *time.Timer
 	timedCall uint64 // value of calls when the timer was started
 }
@@ -94,11 +84,8 @@ func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for l.busy.Load() && !t.closed.Load() {
-		if j := (job{size: size + overhead, handle: handle}); t.admit(&j) {
-			if size > Waiting && !j.shared && t.input != nil {
-				j.memory, *t.input = *t.input, nil
-			}
-			l.waiting = append(l.waiting, j)
+		if charged, ok := t.admit(int64(size+overhead), t.queued == 0); ok {
+			l.waiting = append(l.waiting, job{charged, handle})
 			t.queued++
 			return true
 		}
@@ -116,40 +103,17 @@ func (t *Turns) wakeWaiters() {
 	t.changed.Broadcast()
 }
 
-// admit reserves queue space for a job, and reports whether there was enough. The caller holds
-// t.mu.
-func (t *Turns) admit(j *job) bool {
-	if t.bytes == 0 || t.bytes+j.size <= Waiting {
-		t.bytes += j.size
-		return true
-	}
-	if j.shared = takeShared(j.size, t.shared/usedPerFree, t.budget.Load()); j.shared {
-		t.shared += j.size
-	}
-	return j.shared
-}
-
-// takeShared is take for sharedUsed.
-func takeShared(n, spare int, b *budget.Budget) bool {
-	return take(&sharedUsed, n, spare, b.Of(limits.BlockedMemory))
-}
-
-// take adds n bytes to used if that leaves at least spare bytes below the limit, and reports whether it did.
-func take(used *atomic.Int64, n, spare int, limit int64) bool {
-	fits := used.Add(int64(n))+int64(spare) <= limit
-	if !fits {
-		used.Add(-int64(n))
-	}
-	return fits
-}
-
-// release frees the space that admit reserved. The caller holds t.mu.
-func (t *Turns) release(j job) {
-	if j.shared {
-		sharedUsed.Add(-int64(j.size))
-		t.shared -= j.size
-	} else {
-		t.bytes -= j.size
+// admit charges the memory of a request that waits, and reports whether there was enough. The first small one always fits,
+// because the acknowledgements that free the memory may be right behind it.
+func (t *Turns) admit(n int64, first bool) (charged int64, ok bool) {
+	switch a := t.account.Load(); {
+	case a == nil:
+		return 0, true
+	case first && n <= smallInput:
+		a.Force(n)
+		return n, true
+	default:
+		return n, a.Take(n)
 	}
 }
 
@@ -206,7 +170,7 @@ func (t *Turns) takeOver() {
 		t.startTimer()
 		l = nil
 	}
-	if l == nil || t.closed.Load() || !t.current.CompareAndSwap(l, nil) {
+	if l == nil || t.closed.Load() || !t.adopt(l) {
 		t.mu.Unlock()
 		return
 	}
@@ -218,8 +182,8 @@ func (t *Turns) takeOver() {
 		t.watching = true
 		t.work.Go(t.watch)
 	}
-	if t.input != nil {
-		t.limitTurns(*t.input)
+	if m := t.input; m != nil && (t.busy > 1 || m.size <= budget.FreeInput) { // one connection could otherwise hold all turns
+		m.yield()
 	}
 	t.mu.Unlock()
 	defer t.work.Done()
@@ -229,12 +193,21 @@ func (t *Turns) takeOver() {
 	t.read()
 }
 
-// limitTurns ends the turn of a large request while several Lines are blocked. One connection could otherwise
-// hold the whole budget. m may be nil. The caller holds t.mu.
-func (t *Turns) limitTurns(m *requestMemory) {
-	if m != nil && t.busy > 1 {
-		m.yield()
+// adopt charges the reader's blocked call, and reports whether another goroutine may become the reader. Without memory,
+// reading stays paused until a later check. The caller holds t.mu.
+func (t *Turns) adopt(l *Line) bool {
+	n, ok := t.admit(lineBytes+smallInput/2, t.busy == 0) // a larger request has a requestMemory
+	if !ok {
+		t.timerRunning.Store(true)
+		t.timer.Reset(recheckInterval)
+		return false
 	}
+	if !t.current.CompareAndSwap(l, nil) {
+		t.account.Load().Give(n)
+		return false
+	}
+	l.charged = n
+	return true
 }
 
 // Finish handles the queued requests of a Line until it is empty.
@@ -249,21 +222,14 @@ func (t *Turns) Finish(l *Line) {
 		l.waiting[0] = job{}
 		l.waiting = l.waiting[1:]
 		t.queued--
-		if j.shared && j.size > Waiting { // it may block too, and so stays charged
-			j.memory = &requestMemory{size: j.size, shared: true}
-			t.shared -= j.size
-		} else {
-			t.release(j)
-			t.limitTurns(j.memory)
-		}
 		t.mu.Unlock()
 		j.handle()
-		j.memory.release()
+		t.account.Load().Give(j.charged)
 	}
 	for _, j := range l.waiting {
-		t.release(j)
-		j.memory.release()
+		l.charged += j.charged
 	}
+	t.account.Load().Give(l.charged)
 	t.queued -= len(l.waiting)
 	l.waiting = nil
 	l.busy.Store(false)

@@ -7,9 +7,23 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/budget"
 )
 
 const sharedLimit = 128 << 20
+
+// blockedConns returns two connections that share a budget, and each have a blocked request.
+func blockedConns(t *testing.T) (large, small *textConn, b *budget.Budget) {
+	large, small, b = newTextConn(t), newTextConn(t), budget.New(sharedLimit)
+	for _, c := range []*textConn{large, small} {
+		c.SetBudget(b)
+		c.send(t, "a!")
+		synctest.Wait()
+		time.Sleep(2 * takeOverDelay) // virtual time; a second goroutine takes over reading
+	}
+	return large, small, b
+}
 
 // TestBlockedLine checks that a blocked Line keeps its order and does not delay other Lines.
 func TestBlockedLine(t *testing.T) {
@@ -42,12 +56,7 @@ func TestBlockedLine(t *testing.T) {
 // Closing the connections must free all the space.
 func TestQueuedBytesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		large, small := newTextConn(t), newTextConn(t)
-		for _, c := range []*textConn{large, small} {
-			c.send(t, "a!")
-			synctest.Wait()
-			time.Sleep(2 * takeOverDelay) // virtual time; a second goroutine takes over reading
-		}
+		large, small, b := blockedConns(t)
 		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		left := 0
 		go func() {
@@ -66,8 +75,10 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 		small.End(nil)
 		close(large.unblock)
 		close(small.unblock)
-		if synctest.Wait(); sharedUsed.Load() != 0 {
-			t.Errorf("%d bytes were not released", sharedUsed.Load())
+		large.CleanUp()
+		small.CleanUp()
+		if b.Used(budget.Requests) != 0 {
+			t.Errorf("%d bytes were not released", b.Used(budget.Requests))
 		}
 	})
 }
@@ -77,19 +88,14 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 // connection needs the space because it may not yet have read the input that unblocks the request.
 func TestSharedLimitIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		large, small := newTextConn(t), newTextConn(t)
-		for _, c := range []*textConn{large, small} {
-			c.send(t, "a!")
-			synctest.Wait()
-			time.Sleep(2 * takeOverDelay) // virtual time; a second goroutine takes over reading
-		}
+		large, small, _ := blockedConns(t)
 		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		wait(large, 1)
-		wait(large, sharedLimit-overhead)
+		wait(large, sharedLimit/2)
 		wait(small, 1)
 		queued := make(chan struct{})
 		go func() {
-			wait(small, Waiting)
+			wait(small, sharedLimit/2)
 			close(queued)
 		}()
 		synctest.Wait()
@@ -149,14 +155,16 @@ func TestHeldCallbackRace(t *testing.T) {
 func TestKeepLeavesSpaceForOtherConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []int
+		b := budget.New(sharedLimit)
 		for range 3 {
 			c, mib := newTextConn(t), 0
+			c.SetBudget(b)
 			for c.Keep((mib+1)<<20) == nil {
 				mib++
 			}
 			got = append(got, mib)
 		}
-		if want := []int{72, 18, 4}; !slices.Equal(got, want) {
+		if want := []int{84, 21, 5}; !slices.Equal(got, want) {
 			t.Errorf("the connections may keep %v MiB, want %v", got, want)
 		}
 	})

@@ -6,8 +6,8 @@
 // One goroutine reads requests and handles them. When flow control blocks a request, the client's
 // acknowledgements must still be read, because they may free the space that the request needs [S4].
 // A second goroutine therefore takes over reading. Requests that must stay behind the blocked
-// request wait in its request queue, a Line. The size of waiting requests is limited per connection
-// and across all connections. At the limit, reading pauses. A third goroutine then reports the client's
+// request wait in its request queue, a Line. Incomplete, blocked and waiting requests draw on the
+// connection's account in the node's budget. At its limit, reading pauses. A third goroutine then reports the client's
 // disconnect, or the lasting pause, to the broker; see [Client].
 //
 // # Writing
@@ -140,12 +140,13 @@ func (c *Conn[T]) Init(conn net.Conn, lock *sync.Mutex, s Speaker[T], read func(
 
 // Read reads from the client. Any input restarts the inactivity timeout.
 func (c *Conn[T]) Read(p []byte) (int, error) {
-	if c.reserveInput() != nil {
+	space, err := c.reserveInput(len(p))
+	if err != nil {
 		return 0, net.ErrClosed
 	}
 	c.departure.reads.Add(1)
 	defer c.departure.reads.Add(1)
-	n, err := c.readUnlessSilent(p)
+	n, err := c.readUnlessSilent(p[:space])
 	c.memory.count(p[:n], err)
 	if err != nil && err != io.EOF {
 		c.lock.Lock()
@@ -271,7 +272,7 @@ func (c *Conn[T]) stayBehind(notifyBroker func()) {
 	c.lock.Lock()
 	c.inputClosed = true
 	if c.endLinger == nil {
-		c.endLinger = c.Turns.budget.Load().Linger(func() { c.End(ErrGone) })
+		c.endLinger = c.memory.budget.Load().Linger(func() { c.End(ErrGone) })
 	}
 	c.lock.Unlock()
 	c.AfterFlush(notifyBroker)
@@ -314,7 +315,7 @@ func (c *Conn[T]) waitWhile(limit time.Duration, pending func() bool) {
 // flight. A client that has logged in may be writing a message that is too large, and reads only afterward, so its input has no such limit.
 func (c *Conn[T]) Discard() {
 	maxDiscard := int64(1 << 20)
-	if c.Turns.budget.Load() != nil {
+	if c.memory.budget.Load() != nil {
 		maxDiscard = math.MaxInt64
 	}
 	c.memory.input.Release()
@@ -331,7 +332,7 @@ func (c *Conn[T]) Discard() {
 func (c *Conn[T]) CleanUp() {
 	c.hangUp()
 	c.Work.Wait()
-	c.memory.release()
+	c.releaseMemory()
 	if c.endLinger != nil {
 		c.endLinger()
 	}

@@ -16,27 +16,22 @@ import (
 // BigBody is the size in bytes from which a body is written without copying it.
 const BigBody = 32 << 10
 
-// inputCopies is the memory of a request relative to its size, because the codecs grow their buffers.
+// inputCopies is the memory of a large request relative to its size, because the codecs grow their buffers.
 const inputCopies = 2
 
-// smallInput is the size in bytes up to which a request is never counted. It exceeds the read buffers.
-const smallInput = 128 << 10
-
-// mediumTurn is how long a request of up to budget.FreeInput bytes keeps its hold after it has arrived. That throttles the
-// senders while the log is the bottleneck. A request that takes longer is blocked, and the broker then limits its memory.
-const mediumTurn = time.Second
-
-// mediumUsed counts budget.FreeInput bytes for each request above smallInput that has no hold.
-var mediumUsed atomic.Int64
+// smallInput is the size in bytes up to which a request is read even if the node has no memory left. Acknowledgements are that small.
+const smallInput = 16 << 10
 
 // memory is a connection's use of the node's budget.
 type memory struct {
-	state int // bytes charged to stateUsed
+	budget atomic.Pointer[budget.Budget]  // nil before the login
+	state  atomic.Pointer[budget.Account] // see Keep
 
 	// Used only by the reader.
-	received int // bytes of incomplete requests
+	received int   // bytes of incomplete requests
+	buffer   int   // size of the codec's read buffer, beyond the cost of an idle connection
+	charged  int64 // for that buffer and the incomplete requests
 	input    *budget.Hold
-	medium   bool // the request counts in mediumUsed
 
 	output []*budget.Hold // used only by the writer
 
@@ -53,33 +48,53 @@ func (c *Conn[T]) WriteStalled() bool {
 	return began != 0 && time.Since(started)-began >= timing.Timeout(budget.StallTime)
 }
 
-// SetBudget makes the connection's large messages draw on b.
-func (c *Conn[T]) SetBudget(b *budget.Budget) { c.Turns.budget.Store(b) }
+// SetBudget makes the connection's requests draw on b. Only the first call has an effect.
+func (c *Conn[T]) SetBudget(b *budget.Budget) {
+	if m := &c.memory; m.budget.Load() == nil {
+		m.state.Store(b.Account(budget.Requests))
+		c.Turns.account.Store(b.Account(budget.Requests))
+		m.budget.Store(b)
+	}
+}
 
-// reserveInput waits until the budget covers the part of a large request that has arrived.
-func (c *Conn[T]) reserveInput() error {
+// reserveInput waits until the budget covers a read into a buffer with the given space, and returns how much may be read.
+// The codec enlarges a buffer when it is full, so the charge includes the next one.
+func (c *Conn[T]) reserveInput(space int) (int, error) {
 	m := &c.memory
-	b := c.Turns.budget.Load()
-	if m.received <= smallInput || b == nil {
-		return nil
+	b := m.budget.Load()
+	if b == nil {
+		return space, nil
+	}
+	var next int
+	if m.received == 0 {
+		m.buffer = (space + smallInput/2) &^ (smallInput - 1)
+	} else {
+		next = limits.NextBuffer(min(m.received+space, budget.FreeInput), inputCopies*budget.FreeInput)
 	}
 	if m.input == nil {
-		if m.received <= budget.FreeInput && m.takeMedium(b) {
-			return nil
+		if m.received <= budget.FreeInput && c.chargeInput(m.buffer+next) {
+			return space, nil
+		}
+		if m.received < smallInput {
+			return min(space, smallInput/8), nil // short reads make the codec shrink its buffer
 		}
 		m.input = b.Hold(budget.Receive, c.Over)
 		m.input.Watch(c.evict)
 	}
-	return m.input.Resize(inputCopies * m.received)
+	return space, m.input.Resize(max(inputCopies*m.received, next))
 }
 
-// takeMedium reports whether the request may grow to budget.FreeInput bytes without a hold.
-func (m *memory) takeMedium(b *budget.Budget) bool {
-	m.medium = m.medium || take(&mediumUsed, budget.FreeInput, 0, b.Of(limits.InFlightMemory))
-	return m.medium
+// chargeInput sets the reader's charge to n bytes, and reports whether the budget had room.
+func (c *Conn[T]) chargeInput(n int) bool {
+	switch more := int64(n) - c.memory.charged; {
+	case more < 0:
+		c.Turns.account.Load().Give(-more)
+	case more > 0 && !c.Turns.account.Load().Take(more):
+		return false
+	}
+	c.memory.charged = int64(n)
+	return true
 }
-
-func releaseMedium() { mediumUsed.Add(-budget.FreeInput) }
 
 func (m *memory) count(input []byte, err error) {
 	if err != nil { // the request will not be completed
@@ -96,57 +111,55 @@ func (m *memory) count(input []byte, err error) {
 // request's memory. incomplete is the size of the requests that have only partly arrived.
 func (c *Conn[T]) Handle(incomplete int, handle func()) {
 	m := &c.memory
-	size := m.received
+	size := m.received - incomplete
 	m.received, c.Turns.input = incomplete, nil
-	if m.medium && incomplete <= smallInput {
-		m.medium = false
-		defer releaseMedium()
-	}
-	if m.input != nil && incomplete <= budget.FreeInput {
-		if size <= budget.FreeInput {
-			defer time.AfterFunc(mediumTurn, m.input.Release).Stop()
+	ownsHold := m.input != nil && incomplete <= smallInput
+	if ownsHold || size > smallInput/2 {
+		held := &requestMemory{account: c.Turns.account.Load(), size: int64(max(size, 0))}
+		if ownsHold {
+			held.hold, m.input = m.input, nil
+			held.hold.Watch(nil) // restarts the clock
+			held.hold.Watch(held.yield)
+		} else {
+			held.account.Force(held.size) // in place of the reader's charge
 		}
-		held := new(&requestMemory{budget: c.Turns.budget.Load(), hold: m.input, size: size})
-		m.input.Watch(nil) // restarts the clock
-		m.input.Watch((*held).yield)
-		m.input, c.Turns.input = nil, held
-		defer func() { (*held).release() }()
+		c.Turns.input = held
+		defer held.release()
+	}
+	if incomplete == 0 && m.charged > int64(m.buffer) {
+		c.chargeInput(m.buffer)
 	}
 	handle()
 }
 
-// A requestMemory is the memory of a large request that has arrived completely.
+// A requestMemory is the memory of a request that has arrived completely. It is in the hold, or else in the account.
 type requestMemory struct {
-	size int
+	account *budget.Account
 
-	mu     sync.Mutex
-	budget *budget.Budget
-	hold   *budget.Hold // nil after yield or release
-	shared bool         // size is charged to sharedUsed
+	size int64
+
+	mu   sync.Mutex
+	hold *budget.Hold // nil after yield or release
 }
 
-// yield charges a blocked request to sharedUsed, and ends its turn. It may be waiting for a full
+// yield moves a blocked request to the connection's account, which ends its turn. It may be waiting for a full
 // queue whose consumer must first send a large message.
 func (m *requestMemory) yield() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.hold != nil && takeShared(m.size, 0, m.budget) {
+	if m.hold != nil && m.account.Take(m.size) {
 		m.hold.Release()
-		m.hold, m.shared = nil, true
+		m.hold = nil
 	}
 }
 
-// release returns the memory. m may be nil.
 func (m *requestMemory) release() {
-	if m == nil {
-		return
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.hold.Release(); m.shared {
-		sharedUsed.Add(-int64(m.size))
+	if m.hold.Release(); m.hold == nil {
+		m.account.Give(m.size)
 	}
-	m.hold, m.shared = nil, false
+	m.hold = nil
 }
 
 func (c *Conn[T]) evict() {
@@ -173,7 +186,7 @@ func (c *Conn[T]) Reserve(convert func(*budget.Hold) error) (*budget.Hold, error
 	var beating sync.WaitGroup
 	var beatErr error
 	beating.Go(func() { beatErr = c.beatUntil(converted) })
-	h := c.Turns.budget.Load().Hold(budget.Convert, cancel)
+	h := m.budget.Load().Hold(budget.Convert, cancel)
 	m.output = append(m.output, h) // CleanUp releases it if convert panics
 	err := func() error {
 		defer beating.Wait()
@@ -237,14 +250,13 @@ func (c *Conn[T]) EndFrame(body, tail []byte, h *budget.Hold) error {
 	return nil
 }
 
-// release returns all memory. The reader and the writer have ended.
-func (m *memory) release() {
+// releaseMemory returns all memory. The reader and the writer have ended.
+func (c *Conn[T]) releaseMemory() {
+	m := &c.memory
 	for _, h := range append(m.output, m.input) {
 		h.Release()
 	}
-	if m.medium {
-		releaseMedium()
-	}
-	stateUsed.Add(int64(-m.state))
-	m.state, m.medium = 0, false
+	c.chargeInput(0)
+	state := m.state.Load()
+	state.Give(state.Held())
 }

@@ -4,17 +4,21 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -113,6 +117,52 @@ func TestBlockedSessionsTakeOneTurn(t *testing.T) {
 		began := time.Now()
 		if err := b.Hold(budget.Receive, nil).Resize(2 * size); err != nil || time.Since(began) > 0 || len(n.Broker.Blocked()) != sessions {
 			t.Errorf("the next turn returned %v after %s, and %d sends are blocked", err, time.Since(began), len(n.Broker.Blocked()))
+		}
+	})
+}
+
+// Hundreds of producers at a full queue wait in their sockets. Others still send, and no message is lost.
+func TestWaitingProducersStayWithinTheBudget(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		const producers, size, memory = 200, 200 << 10, 24 << 20
+		p := protocols(t)[1]
+		b, limited := budget.NewOfSize(limits.BaseMemory, memory), policy.Default()
+		limited.QueueMessages = 1
+		cfg := master.Config{Limits: master.Limits{Budget: b}}
+		cfg.Policies.Entries = []policy.Entry{{Pattern: "q", Policy: limited}}
+		f := &flooder{Node: solo.Start(t, cfg)}
+		var read atomic.Int64
+		var clients []net.Conn
+		start := func(send []byte) {
+			server, client := connect()
+			clients = append(clients, client)
+			f.tasks.Go(func() { _ = p.serve(t.Context(), server, f.Clients()) })
+			f.tasks.Go(func() { _, _ = io.Copy(io.Discard, client) })
+			f.tasks.Go(func() {
+				for part := range slices.Chunk(append([]byte("CONNECT\naccept-version:1.2\n\n\x00"), send...), 4<<10) {
+					n, _ := client.Write(part) // wantAll shows a lost message
+					read.Add(int64(n))
+				}
+			})
+		}
+		for range producers {
+			start(p.send(strings.Repeat("x", size)))
+		}
+		time.Sleep(time.Minute)
+		if n, used := read.Load(), b.Used(budget.Requests); n > memory || used > memory {
+			t.Errorf("the node has read %d bytes and charged %d, want at most %d", n, used, memory)
+		}
+		start([]byte("SEND\ndestination:/queue/other\n\nsmall\x00"))
+		time.Sleep(time.Second)
+		if q, _ := f.Broker.Destination(message.Destination{Kind: message.Queue, Name: "other"}); q.Pending != 1 {
+			t.Error("a small message to another queue has not arrived")
+		}
+		f.wantAll(t, producers)
+		for _, c := range clients {
+			c.Close()
+		}
+		if f.tasks.Wait(); b.Used(budget.Requests) != 0 {
+			t.Errorf("%d bytes were not released", b.Used(budget.Requests))
 		}
 	})
 }

@@ -86,7 +86,7 @@ func keptObjects(t *testing.T) []keptObject {
 	}
 }
 
-// With 3 MiB of broker.memory, all connections together may keep 1 MiB.
+// With a budget of 1 MiB, one connection may keep two thirds of it.
 func TestKeptObjectsShareOneLimit(t *testing.T) {
 	for _, p := range protocols(t) {
 		for _, c := range keptObjects(t) {
@@ -97,7 +97,7 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 				c.login = p.login
 			}
 			solo.Run(t, c.name, func(t *testing.T) {
-				n := solo.Start(t, master.Config{Limits: master.Limits{Budget: budget.New(3 << 20)}})
+				n := solo.Start(t, master.Config{Limits: master.Limits{Budget: budget.NewOfSize(3<<20, 1<<20)}})
 				// accepted returns how many requests a new connection sends before its refusal.
 				accepted := func(most int, requests ...func(int) []byte) (i int) {
 					server, client := connect()
