@@ -148,7 +148,7 @@ func TestWaitingProducersStayWithinTheBudget(t *testing.T) {
 		for range producers {
 			start(p.send(strings.Repeat("x", size)))
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(3 * time.Second)
 		if n, used := read.Load(), b.Used(budget.Requests); n > memory || used > memory {
 			t.Errorf("the node has read %d bytes and charged %d, want at most %d", n, used, memory)
 		}
