@@ -34,16 +34,37 @@ type Host struct {
 	lastLogged map[string]time.Time
 }
 
-// CheckSize returns an error if the body or the header of a message is too large.
-func (h *Host) CheckSize(m *message.Message) error {
-	if max := h.MessageSize; len(m.Body) > max {
-		return Errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and "+wording.MessageLimit+" is %d", len(m.Body), max)
+// SizeLimits are a node's limits for one message, in bytes. The JSON API reports them to commands.
+type SizeLimits struct {
+	Body   int `json:"bodyBytes"`
+	Header int `json:"headerBytes"` // of the headers and properties in memory; see also store.MaxHeader
+}
+
+// SizeLimits returns the limits for a message that enters the cluster at this node.
+func (h *Host) SizeLimits() SizeLimits {
+	return SizeLimits{h.MessageSize, int(h.Budget.Of(limits.HeaderMemory)) / limits.HeaderGrowth}
+}
+
+// CheckSize is the one check of a message's size. Every message passes it where it enters the cluster.
+func (h *Host) CheckSize(m *message.Message) error { return h.SizeLimits().Check(m) }
+
+// userSection is the most that AMQP's encoding adds to a user's name.
+const userSection = 32
+
+// Check returns an error if the body or the header of a message is too large.
+func (l SizeLimits) Check(m *message.Message) error {
+	size := len(m.Body)
+	if m.UserID != "" && m.Format == message.Bytes { // the broker may have written the name into the sender's AMQP sections
+		size -= userSection + len(m.UserID)
+	}
+	if size > l.Body {
+		return Errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and "+wording.MessageLimit+" is %d", len(m.Body), l.Body)
 	}
 	// A header that fits the store may use four times the limit, which is enough for the shortest named properties.
-	if n, max := m.Size()-len(m.Body), int(h.Budget.Of(limits.HeaderMemory))/limits.HeaderGrowth; n > 4*max || n > max && len(m.AppendHeader(nil)) > store.MaxHeader {
+	if n := m.Size() - len(m.Body); n > 4*l.Header || n > l.Header && len(m.AppendHeader(nil)) > store.MaxHeader {
 		// Bridges recognize the store's wording as a permanent refusal.
 		return Errorf(KindResourceLimit, "send", wording.HeaderTooLarge+"%d bytes in memory, the limit is %d: "+
-			"move properties into the body, or raise broker.memory", n, max)
+			"move properties into the body, or raise broker.memory", n, l.Header)
 	}
 	return nil
 }

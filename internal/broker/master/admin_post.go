@@ -33,6 +33,9 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(broker.Producer{}, o, nil, done) })
 }
 
+// SizeLimits returns the limits for a message that an operator sends.
+func (s *Scope) SizeLimits() broker.SizeLimits { return s.b.host.SizeLimits() }
+
 // A Batch is a series of messages from an operator.
 type Batch struct {
 	To       message.Destination // replaces the destinations of the messages

@@ -21,7 +21,7 @@ type Limits struct {
 	Temp        int64         // bytes of spilled non-persistent messages on disk; default unlimited
 	SendTimeout time.Duration // how long a limit may block a sender; default: see sendTimeout; negative: fail at once
 	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together are limited to four times this value, capped at the larger of 128 MiB and this value
-	MessageSize int           // bytes of one message's body; default 100 MiB
+	MessageSize int           // bytes of one message's body; default Budget.LargestMessage
 
 	InflatedSize int // bytes of a compressed body after inflation; default Budget.LargestMessage
 
@@ -54,7 +54,7 @@ func (l Limits) withDefaults() Limits {
 		l.InflatedSize = int(l.Budget.LargestMessage())
 	}
 	if l.MessageSize == 0 {
-		l.MessageSize = 100 << 20
+		l.MessageSize = int(l.Budget.LargestMessage())
 	}
 	return l
 }

@@ -102,7 +102,7 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	if err := c.usable("send"); err != nil {
 		return false, err
 	}
-	if err := c.master.host.CheckSize(m); err != nil {
+	if err := c.master.host.CheckSize(m); err != nil && c.entersHere(s) {
 		return false, err
 	}
 	if err := c.maySend(m.Destination); err != nil {
@@ -132,6 +132,10 @@ func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err er
 	s.msg, s.size = m, int64(m.Size())
 	return false, nil
 }
+
+// entersHere reports whether a message enters the cluster at this node. An edge has checked a relayed message, and an
+// operator's copy or replay is of a stored one. The nodes that accepted them may have had more memory.
+func (c *localConn) entersHere(s *outgoing) bool { return s.kind != copiedSend && !c.relayed() }
 
 // Stage 2: route. The routes of destinations are built and cached in route.go.
 
