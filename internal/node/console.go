@@ -81,6 +81,13 @@ func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *mo
 	}
 }
 
+// modelOf returns the model of the node, or of what stands in for a node without a replica.
+func (n *Node) modelOf(source model.Node) *model.Model {
+	m := model.New(source, n.env.Now)
+	m.Budget = cmp.Or(n.running.Load().messaging.Limits.Budget, m.Budget)
+	return m
+}
+
 // consoleConfig returns the configuration that all ports share.
 func (n *Node) consoleConfig(m *model.Model) web.Config {
 	return web.Config{Model: m, Realm: n.realm.Load, Guard: n.guard.Load, Logger: n.log,

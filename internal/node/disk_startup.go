@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
-	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/console/web"
 )
 
@@ -30,7 +29,7 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 	defer cancel()
 	served := make(chan error, 1)
 	u := &unopenedNode{n, why}
-	n.model = model.New(u, n.env.Now) // the node itself has no replica
+	n.model = n.modelOf(u)
 	s := console.New(u, n.log)
 	s.Mount("/", u)
 	go func() { served <- s.Run(ctx, endpoint) }()

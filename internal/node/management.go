@@ -36,6 +36,9 @@ const (
 	redialInterval  = 50 * time.Millisecond
 )
 
+// reserveDivisor defines the part of the streams that is kept for an operator's commands.
+const reserveDivisor = 8
+
 var errManagementBusy = errors.New("too many management requests are running")
 
 // management connects the management interfaces of the nodes.
@@ -92,6 +95,9 @@ func (m *management) serve(member string, conn net.Conn) {
 	if _, err := stream.Write([]byte{greeting}); err == nil {
 		ctx, cancel := untilClosed(context.Background(), n.halted, 0)
 		defer cancel()
+		if limit := n.files.forwarded; m.streams.Load() > int64(limit-max(limit/reserveDivisor, 1)) {
+			ctx = model.OnReserve(ctx)
+		}
 		forward.Serve(ctx, member, stream, m.handler())
 	}
 }

@@ -148,7 +148,7 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 	n.guard.Store(cfg.Access)
 	n.realm.Store(cfg.Console.Users)
 	n.generated.n = n
-	n.model = model.New(n, world.Now)
+	n.model = n.modelOf(n)
 	return n, nil
 }
 

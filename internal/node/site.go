@@ -81,7 +81,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	n.removeClones()
 	n.removeHistory() // it may belong to the cluster of which this directory was a member
 	n.loadCheckResults()
-	n.model = model.New(f, n.env.Now) // the node itself has no replica
+	n.model = n.modelOf(f)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		s := console.New(f, n.log)

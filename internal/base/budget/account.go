@@ -18,10 +18,10 @@ const (
 	Objects                 // connections, destinations, subscriptions, sessions and what else clients create
 	Large                   // work on large messages; see Hold
 	Management              // HTTP requests and taps
-	uses
+	Uses                    // the number of uses
 )
 
-var useNames = [uses]string{"requests", "deliveries", "transactions", "objects", "large messages", "management"}
+var useNames = [Uses]string{"requests", "deliveries", "transactions", "objects", "large messages", "management"}
 
 func (u Use) String() string { return useNames[u] }
 
@@ -115,7 +115,7 @@ const LongestPoll = 250 * time.Millisecond
 // Shortage returns the reason for refusing what does not fit into the account.
 func (a *Account) Shortage() string {
 	var parts []string
-	for u := range uses {
+	for u := range Uses {
 		if n := a.b.Used(u) >> 20; n > 0 {
 			parts = append(parts, fmt.Sprintf("; %d MiB are used by %v", n, u))
 		}

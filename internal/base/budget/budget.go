@@ -56,6 +56,7 @@ const (
 	Fetch Stage = iota // a bridge passes a message to this broker
 	Receive
 	Browse
+	List    // an operator lists all destinations, which must not wait for the pages of others
 	Operate // an operator copies, moves, removes or restores messages
 	Deliver // a consumer's connection writes a message
 	Convert
@@ -79,13 +80,14 @@ type Budget struct {
 
 	size int64
 	free atomic.Int64 // negative after Account.Force
-	used [uses]atomic.Int64
+	used [Uses]atomic.Int64
 
 	lingering atomic.Int64 // see Linger
 
 	mu        sync.Mutex
 	pool      *Account // of all holds
 	paused    *Account // of the deliveries that have left the overdraft
+	requests  *Account // see Exchange
 	overdraft [Load + 1]*claim
 	waiting   []*claim // oldest first
 	shared    []*claim
@@ -115,7 +117,7 @@ func New(memory int64) *Budget { return NewOfSize(memory, cmp.Or(memory, limits.
 func NewOfSize(memory, size int64) *Budget {
 	b := &Budget{memory: memory, message: limits.OneMessage.Base, size: size}
 	b.free.Store(size)
-	b.pool, b.paused = b.Account(Large), b.Account(Deliveries)
+	b.pool, b.paused, b.requests = b.Account(Large), b.Account(Deliveries), b.Account(Management)
 	return b
 }
 

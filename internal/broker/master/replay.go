@@ -181,12 +181,17 @@ func (ms *master) resumeReplay(ctx context.Context, r *Replay, skipGaps bool) (R
 }
 
 // planReplay checks the target, counts the messages, and places the cursor before the first.
-func (s *Scope) planReplay(ctx context.Context, ms *master, r *Replay) error {
+func (s *Scope) planReplay(ctx context.Context, ms *master, r *Replay) (err error) {
 	if err := ms.proposeThen(ctx, replayOp, new(store.Batch), func(store.Result, error) {}); err != nil { // logs the delayed acknowledgements
 		return err
 	}
 	isRepeat, q := r.repeatTest(), r.query()
+	ctx, turn := ms.admin.takeTurns(ctx, replayOp)
+	defer turn.end(&err)
 	for done := false; !done; {
+		if err := turn.next(true); err != nil {
+			return err
+		}
 		page, err := s.History(ctx, q)
 		if err != nil {
 			return err

@@ -1,13 +1,16 @@
 package master
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
@@ -80,6 +83,46 @@ func TestReplayKeepsTheMessage(t *testing.T) {
 	if want := []message.Property{m.Properties[0], {Name: propReplay, Value: p.ID}, {Name: propReplaySource, Value: "queue://q"}}; !slices.Equal(got.Properties[:3], want) {
 		t.Errorf("got %v, want %v", got.Properties, want)
 	}
+}
+
+func TestStoredMessageOutlivesALowerSizeLimit(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	a := r.connect("a")
+	a.send(persistent(q, "100"), nil)
+	a.subscribe(broker.Spec{Destination: q})
+	a.consumes(t, 100, 100)
+	r.quiet()
+	r.cfg.Limits.MessageSize = 2
+	r.failover()
+	_, err := r.b.Post(t.Context(), persistent(q, "101"))
+	wantKind(t, err, broker.KindResourceLimit)
+	r.replay(ReplayRequest{Queue: "q"}, 1)
+	if n, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("copies")); n != 1 || err != nil {
+		t.Errorf("copied %d messages: %v", n, err)
+	}
+	if c, err := r.operator().Move(t.Context(), "q", Selection{}, queueNamed("moved")); c.Done != 1 || err != nil {
+		t.Errorf("moved %d messages: %v", c.Done, err)
+	}
+}
+
+func TestReplayIsCountedInTurns(t *testing.T) {
+	r := newRig(t, nil)
+	a := r.connect("a")
+	a.send(persistent(queueNamed("q"), "1"), nil)
+	a.subscribe(broker.Spec{Destination: queueNamed("q")})
+	a.consumes(t, 1, 1)
+	r.quiet()
+	other := r.b.Budget().Hold(budget.Operate, nil)
+	if err := other.Resize(math.MaxInt); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := r.operator().BeginReplay(ctx, ReplayRequest{Queue: "q"}, ResumeSame); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a replay without a turn has returned %v", err)
+	}
+	other.Release()
+	r.replay(ReplayRequest{Queue: "q"}, 1)
 }
 
 func TestInterruptedReplaySendsNothingTwice(t *testing.T) {

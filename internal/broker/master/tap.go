@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
@@ -15,14 +15,15 @@ import (
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
-// maxTaps is the number of taps that can be open. Each has an equal part of limits.TapMemory.
-const maxTaps = 8
+const (
+	maxTaps    = 8  // the number of taps that can be open
+	tapDivisor = 20 // a tap keeps at most this part of the budget and one larger message, because its reader is less important than any client
+)
 
 // taps are the open taps of a master. Without one, an arrival costs one atomic load.
 type taps struct {
-	mu    sync.Mutex // held while open is replaced
-	open  atomic.Pointer[[]*Tap]
-	large atomic.Bool // a tap holds a message that is too large for its own memory; only one may
+	mu   sync.Mutex // held while open is replaced
+	open atomic.Pointer[[]*Tap]
 }
 
 // A Tap collects the messages that enter a queue, for one reader. The shard only appends a reference, and counts a
@@ -33,6 +34,7 @@ type Tap struct {
 	master   *master
 	queue    message.Destination
 	selector *selector.Selector
+	memory   *budget.Account
 	limit    int // bytes
 	ready    chan struct{}
 
@@ -48,7 +50,7 @@ type tapBatch struct {
 	arrivals []Arrival
 	skipped  int
 	bytes    int
-	large    bool // the batch has the message of taps.large
+	large    int // the bytes of the one message beyond Tap.limit
 }
 
 // An Arrival is a message that has entered a tapped queue.
@@ -67,7 +69,7 @@ func (b *Broker) Tap(name, selector string) (*Tap, error) {
 	if ms == nil {
 		return nil, broker.NotServing()
 	}
-	t := &Tap{master: ms, queue: asQueue(name), limit: int(ms.share(limits.TapMemory)) / maxTaps, ready: make(chan struct{}, 1)}
+	t := &Tap{master: ms, queue: asQueue(name), memory: b.Budget().Account(budget.Management), limit: int(b.Budget().Size() / tapDivisor), ready: make(chan struct{}, 1)}
 	if box == nil && (wildcard.IsPattern(name) || t.queue.Composite()) {
 		return nil, broker.Errorf(broker.KindInvalidArgument, op, "%s is a pattern or a list: name one queue", t.queue)
 	}
@@ -117,15 +119,17 @@ func (t *Tap) offer(a Arrival) {
 	size := a.Message.Size()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch w := &t.mu.waiting; {
+	w, read := &t.mu.waiting, &t.mu.read
+	fits, isOnlyLarge := read.bytes+w.bytes+size <= t.limit, size > t.limit/2 && read.large+w.large == 0
+	switch {
 	case t.mu.closed:
 		return
-	case t.mu.read.bytes+w.bytes+size <= t.limit:
-		w.arrivals, w.bytes = append(w.arrivals, a), w.bytes+size
-	case size > t.limit/2 && t.master.taps.large.CompareAndSwap(false, true):
-		w.arrivals, w.large = append(w.arrivals, a), true
-	default:
+	case !fits && !isOnlyLarge, !t.memory.Take(int64(size)):
 		w.skipped++
+	case fits:
+		w.arrivals, w.bytes = append(w.arrivals, a), w.bytes+size
+	default:
+		w.arrivals, w.large = append(w.arrivals, a), size
 	}
 	select {
 	case t.ready <- struct{}{}:
@@ -162,9 +166,7 @@ func (t *Tap) Next(ctx context.Context, patience time.Duration) (arrivals []Arri
 }
 
 func (t *Tap) release(b *tapBatch) {
-	if b.large {
-		t.master.taps.large.Store(false)
-	}
+	t.memory.Give(int64(b.bytes + b.large))
 	*b = tapBatch{}
 }
 

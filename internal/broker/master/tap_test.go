@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 )
@@ -90,6 +91,11 @@ func TestSlowTapSkipsWithinItsMemory(t *testing.T) {
 	o.send(small("N"+large), nil)
 	if got, skipped := r.tapped(tap); got != "eN" || skipped != 0 {
 		t.Errorf("the tap has %q, and has skipped %d", got, skipped)
+	}
+	memory := r.b.Budget()
+	held := memory.Used(budget.Management)
+	if tap.Close(); held < int64(tap.limit) || memory.Used(budget.Management) != 0 {
+		t.Errorf("the tap has held %d bytes of the budget, and %d after its end", held, memory.Used(budget.Management))
 	}
 }
 

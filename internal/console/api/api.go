@@ -13,6 +13,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,7 +45,7 @@ type streamed struct{}
 
 type parameter struct{ name, kind, description string }
 
-// Handler returns the handler for the API. The request's context must carry a model.Session.
+// Handler returns the handler for the API. It must be called by model.Session.Serve.
 func Handler() http.Handler {
 	mux := http.NewServeMux()
 	for i := range routes {
@@ -66,8 +67,7 @@ type call struct {
 }
 
 func (r *route) serve(client http.ResponseWriter, req *http.Request) {
-	w := budget.NewExchange(client, req)
-	defer w.Release()
+	w := client.(*budget.Exchange)
 	c := &call{req, model.From(req.Context()), w}
 	var out any
 	e := r.equivalent(req)
@@ -160,18 +160,22 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 }
 
 // read decodes the JSON request body into v.
-func (c *call) read(v any) error { return c.readWith(decodeBody, maxOtherBody, v) }
+func (c *call) read(v any) error { return c.readWith(model.LimitJSON, decodeBody, maxOtherBody, v) }
 
 // readWith decodes a request body of at most limit bytes. To prevent cross-site request forgery, it requires the
 // JSON content type, which an HTML form cannot send.
-func (c *call) readWith(decode func(io.Reader, any) error, limit int64, v any) error {
+func (c *call) readWith(meter func(*budget.Exchange, io.Reader) io.Reader, decode func(io.Reader, any) error, limit int64, v any) error {
 	if kind, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")); kind != "application/json" {
 		return fmt.Errorf("%w: Content-Type is %q, but must be application/json", model.ErrBad, c.Header.Get("Content-Type"))
 	}
 	if c.ContentLength > limit {
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)
 	}
-	if err := decode(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)), v); err != nil {
+	if err := decode(meter(c.w, http.MaxBytesReader(c.w, c.Body, limit)), v); err != nil {
+		reflect.ValueOf(v).Elem().SetZero() // drops what was decoded
+		if c.w.Refuse(limit); errors.Is(err, budget.ErrShort) {
+			return err
+		}
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			field, _, _ := strings.Cut(wrong.Field, ".")
 			err = model.InField(field, err)
@@ -179,6 +183,12 @@ func (c *call) readWith(decode func(io.Reader, any) error, limit int64, v any) e
 		return fmt.Errorf("%w: invalid request body: %w", model.ErrBad, err)
 	}
 	return nil
+}
+
+// reserveScan waits for the memory of a request that decodes one page of headers at a time, and keeps little of each.
+func (c *call) reserveScan() error {
+	const page = 8 << 20
+	return c.w.Reserve(budget.Browse, page)
 }
 
 // search parses the filter, sort and paging parameters of a list request.

@@ -31,7 +31,7 @@ func listConsumed(c *call) (any, error) {
 		return nil, err
 	}
 	out := Messages{Items: []Message{}, Whole: c.wantsWhole()}
-	err = c.w.Browse(b.Budget(), func() (int, error) {
+	err = c.w.Browse(func() (int, error) {
 		page, err := b.Consumed(c.Context(), q)
 		if text := c.FormValue("text"); text != "" {
 			page.Messages = slices.DeleteFunc(page.Messages, func(m history.Consumed) bool { return !model.Contains(m.Message, text) })

@@ -50,6 +50,9 @@ func deadLetterGroups(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.reserveScan(); err != nil {
+		return nil, err
+	}
 	scan, err := b.DeadLetterGroups(c.Context(), c.PathValue("name"), master.GroupQuery{
 		By: master.Grouping(c.FormValue("by")), Only: c.FormValue("group"), After: master.Place(c.FormValue("after")), UpTo: master.Place(c.FormValue("upTo")),
 	})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/messagejson"
@@ -41,7 +42,7 @@ func init() { // an init function avoids an initialization cycle
 		{"GET", "/overview", "show the broker's totals, usage and warnings", model.Monitor, nil, nil, Overview{}, overview},
 		{"GET", "/explain", "show the settings that apply to a destination and where they are configured", model.Monitor, []parameter{{"destination", "string", "`queue://NAME` or `topic://NAME`."}}, nil, console.Explanation{}, explain},
 
-		{"GET", "/destinations", "list all queues, topics and durable subscriptions without paging", model.Monitor, nil, nil, []console.Destination{}, func(c *call) (any, error) { return c.s.Everything() }},
+		{"GET", "/destinations", "list all queues, topics and durable subscriptions without paging", model.Monitor, nil, nil, []console.Destination{}, listEverything},
 		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, oldestParameter), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
 		{"POST", "/queues", "create a queue", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Queue) }},
 		{"GET", "/queues/{name}", "show a queue", model.Monitor, nil, nil, Destination{}, showDestination},
@@ -134,7 +135,7 @@ func overview(c *call) (any, error) {
 		Broker: c.s.Status().Broker, Version: c.s.Status().Version, Uptime: c.s.Uptime().Seconds(), Queues: t.Queues, Topics: t.Topics, Messages: t.Messages, InFlight: t.InFlight,
 		Scheduled: u.Jobs, Consumers: t.Consumers, Producers: t.Producers, Connections: t.Connections, Enqueued: t.Enqueued, Dequeued: t.Dequeued, Expired: t.Expired, Dead: t.Dead,
 		Memory: Limit{u.Memory, u.MemoryLimit}, Store: Limit{u.Store, u.StoreLimit}, Temp: Limit{u.Temp, u.TempLimit}, Bin: Limit{u.Bin, u.BinLimit},
-		Blocked: []Blocked{}, Warnings: append([]model.Warning{}, c.s.Warnings()...), Totals: model.BalanceOf(b.Totals()).ReasonCounts,
+		Message: b.SizeLimits(), Blocked: []Blocked{}, Warnings: append([]model.Warning{}, c.s.Warnings()...), Totals: model.BalanceOf(b.Totals()).ReasonCounts,
 	}
 	for _, w := range b.Blocked() {
 		o.Blocked = append(o.Blocked, Blocked{w.Conn, c.s.Client(w.Conn), w.Destination.String(), w.Since, w.Why})
@@ -148,6 +149,13 @@ func explain(c *call) (any, error) {
 		return nil, fmt.Errorf("%w: %w", model.ErrBad, err)
 	}
 	return c.s.Explain(d), nil
+}
+
+func listEverything(c *call) (any, error) {
+	if err := c.w.ReserveList(budget.List); err != nil {
+		return nil, err
+	}
+	return c.s.Everything()
 }
 
 func (c *call) list(k message.Kind) (any, error) {
@@ -234,7 +242,7 @@ func (c *call) browseWith(read func(*master.Scope, master.Question) (master.Page
 	}
 	q.UpTo = master.Place(c.FormValue("upTo"))
 	out := Messages{Items: []Message{}, Whole: c.wantsWhole()}
-	err = c.w.Browse(b.Budget(), func() (int, error) {
+	err = c.w.Browse(func() (int, error) {
 		page, err := read(b, q)
 		return out.fill(c.s, &page), err
 	})
@@ -264,7 +272,7 @@ func (c *call) showFirst(find func(*master.Scope) (master.Page, error)) (any, er
 		return nil, err
 	}
 	var out any
-	err = c.w.Browse(b.Budget(), func() (kept int, err error) {
+	err = c.w.Browse(func() (kept int, err error) {
 		page, err := find(b)
 		if err != nil {
 			return 0, err
@@ -294,10 +302,10 @@ func count(c *call) (any, error) {
 		out = Count{n, string(page.Next), string(page.UpTo)}
 		return 0, err
 	}
-	if q.Match == nil { // no body is read
+	if q.Match != nil { // it reads the bodies
+		err = c.w.Browse(scan)
+	} else if err = c.reserveScan(); err == nil {
 		_, err = scan()
-	} else {
-		err = c.w.Browse(b.Budget(), scan)
 	}
 	return out, err
 }
@@ -317,6 +325,9 @@ func scheduled(c *call) (any, error) {
 	}
 	if limit == 0 {
 		limit = model.StandardPage
+	}
+	if err := c.reserveScan(); err != nil {
+		return nil, err
 	}
 	return c.s.Jobs(console.JobPlace{Due: int64(due), ID: uint64(id)}, limit)
 }

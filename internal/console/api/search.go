@@ -94,7 +94,7 @@ func searchMessages(c *call) (any, error) {
 	}
 	slices.Sort(names)
 	out, limit := Messages{Items: []Message{}, Whole: c.wantsWhole(), Counts: map[string]int{}}, cmp.Or(q.Most, model.StandardPage)
-	err = c.w.Browse(b.Budget(), func() (memory int, err error) {
+	err = c.w.Browse(func() (memory int, err error) {
 		began := time.Now()
 		for i, name := range names {
 			if q.Most = limit - len(out.Items); q.Most <= 0 || memory > searchMemory || i > 0 && time.Since(began) > timing.Timeout(searchTime) {

@@ -27,16 +27,16 @@ var batchRoutes = []route{
 	{"POST", "/topics/{name}/batch", "send up to 1,000 messages to a topic, in order", model.Operator, batchParameters, []NewMessage{}, SentBatch{}, sendBatch},
 }
 
-// readMessages decodes a request body with messages, within the node's memory for large messages.
+// MaxMessageJSON returns the limit for a request with messages, given that for one body. Base64 adds a third.
+func MaxMessageJSON(body int) int { return body + body/2 }
+
+// readMessages decodes a request body with messages.
 func (c *call) readMessages(v any) (*master.Scope, error) {
 	b, err := c.broker()
 	if err != nil {
 		return nil, err
 	}
-	c.w.Receive(b.Budget())
-	defer c.w.Received()
-	largest := b.Budget().LargestMessage()
-	return b, c.readWith(messagejson.Unmarshal, largest+largest/2, v) // Base64 adds a third
+	return b, c.readWith(model.LimitMessages, messagejson.UnmarshalAtMost(MaxBatch), int64(MaxMessageJSON(int(b.Budget().LargestMessage()))), v)
 }
 
 // decode returns a message for the request's destination.
@@ -74,9 +74,6 @@ func sendBatch(c *call) (any, error) {
 	b, err := c.readMessages(&all)
 	if err != nil {
 		return nil, err
-	}
-	if len(all) > MaxBatch {
-		return nil, fmt.Errorf("%w: the batch has %d messages: at most %d are allowed", model.ErrBad, len(all), MaxBatch)
 	}
 	var invalid error
 	for i := range all {

@@ -63,12 +63,11 @@ func (s *tapStream) next() error {
 	if err != nil {
 		return err
 	}
-	b, err := s.readmit()
-	if err != nil {
+	if err := s.readmit(); err != nil {
 		return err
 	}
 	for _, a := range arrivals {
-		if err := s.write(b.Budget(), a); err != nil {
+		if err := s.write(a); err != nil {
 			return err
 		}
 	}
@@ -79,21 +78,21 @@ func (s *tapStream) next() error {
 }
 
 // readmit checks that the user may still browse the queue.
-func (s *tapStream) readmit() (*master.Scope, error) {
+func (s *tapStream) readmit() error {
 	if recheck := webaccess.RequestOf(s.Context()).Recheck; recheck != nil {
 		if err := recheck(); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	b, err := s.broker()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return b, b.MayRead(s.destination())
+	return b.MayRead(s.destination())
 }
 
 // write writes one message. Only a message that may need much memory waits for the node's budget.
-func (s *tapStream) write(memory *budget.Budget, a master.Arrival) error {
+func (s *tapStream) write(a master.Arrival) error {
 	var m Message
 	convert := func() (int, error) {
 		a = a.Load(s.Context())
@@ -105,8 +104,8 @@ func (s *tapStream) write(memory *budget.Budget, a master.Arrival) error {
 	if isSmall := !a.Bare && !a.Message.Wire.Essential() && model.Memory(a.Message) <= smallForm; isSmall {
 		_, _ = convert()
 	} else {
-		defer s.w.Respond(memory, budget.Browse) // releases the memory
-		if err := s.w.Browse(memory, convert); err != nil {
+		defer s.w.Respond(budget.Browse) // releases the memory
+		if err := s.w.Browse(convert); err != nil {
 			return err
 		}
 	}

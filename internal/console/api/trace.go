@@ -158,6 +158,9 @@ func traceMessage(c *call) (any, error) {
 	if id == "" {
 		return nil, fmt.Errorf("%w: the message id is empty", model.ErrBad)
 	}
+	if err := c.reserveScan(); err != nil {
+		return nil, err
+	}
 	t, err := b.Trace(c.Context(), query(id))
 	if err != nil {
 		return nil, err

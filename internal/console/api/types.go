@@ -19,27 +19,28 @@ type Me struct {
 
 // An Overview summarizes the state of the master.
 type Overview struct {
-	Broker      string          `json:"broker"`
-	Version     string          `json:"version"`
-	Uptime      float64         `json:"uptimeSeconds"`
-	Queues      int             `json:"queues"`
-	Topics      int             `json:"topics"`
-	Messages    uint64          `json:"messages"`
-	InFlight    int             `json:"inFlight"`
-	Scheduled   uint64          `json:"scheduled"`
-	Consumers   int             `json:"consumers"`
-	Producers   int             `json:"producers"`
-	Connections int             `json:"connections"`
-	Enqueued    uint64          `json:"enqueued"`
-	Dequeued    uint64          `json:"dequeued"`
-	Expired     uint64          `json:"expired"`
-	Dead        uint64          `json:"dead"`
-	Memory      Limit           `json:"memory"`
-	Store       Limit           `json:"store"`
-	Temp        Limit           `json:"temp"`
-	Bin         Limit           `json:"bin"` // the bin's usage, which does not count against Store
-	Blocked     []Blocked       `json:"blocked"`
-	Warnings    []model.Warning `json:"warnings"`
+	Broker      string            `json:"broker"`
+	Version     string            `json:"version"`
+	Uptime      float64           `json:"uptimeSeconds"`
+	Queues      int               `json:"queues"`
+	Topics      int               `json:"topics"`
+	Messages    uint64            `json:"messages"`
+	InFlight    int               `json:"inFlight"`
+	Scheduled   uint64            `json:"scheduled"`
+	Consumers   int               `json:"consumers"`
+	Producers   int               `json:"producers"`
+	Connections int               `json:"connections"`
+	Enqueued    uint64            `json:"enqueued"`
+	Dequeued    uint64            `json:"dequeued"`
+	Expired     uint64            `json:"expired"`
+	Dead        uint64            `json:"dead"`
+	Memory      Limit             `json:"memory"`
+	Store       Limit             `json:"store"`
+	Temp        Limit             `json:"temp"`
+	Bin         Limit             `json:"bin"` // the bin's usage, which does not count against Store
+	Message     broker.SizeLimits `json:"messageLimits"`
+	Blocked     []Blocked         `json:"blocked"`
+	Warnings    []model.Warning   `json:"warnings"`
 
 	Totals console.ReasonCounts `json:"totals"` // counts for all destinations, including deleted ones, since the node became master
 }

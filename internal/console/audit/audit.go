@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,9 +44,19 @@ type Record struct {
 	Lost     int64     `json:"lost,omitempty"`   // the number of records dropped before this record
 }
 
+// shorten cuts each text after limit bytes. The result does not keep the longer text in memory.
+func (r *Record) shorten(limit int) {
+	for _, field := range []*string{&r.User, &r.Source, &r.What, &r.Protocol, &r.On, &r.Result, &r.Error} {
+		if len(*field) > limit {
+			*field = strings.ToValidUTF8((*field)[:limit], "") + "…"
+		}
+	}
+}
+
 const (
-	maxRotatedFiles = 5    // rotated files kept in addition to the current file
-	queueSize       = 4096 // maximum number of records waiting to be written
+	maxWrittenText  = 8 << 10 // bytes of a field; a queued record outlives the request that has paid for its memory
+	maxRotatedFiles = 5       // rotated files kept in addition to the current file
+	queueSize       = 4096    // maximum number of records waiting to be written
 )
 
 // A Log appends records to an audit file. It is safe for concurrent use.
@@ -79,6 +90,7 @@ func (l *Log) Write(r Record) {
 	if l == nil {
 		return
 	}
+	r.shorten(maxWrittenText)
 	select {
 	case l.records <- r:
 	default:

@@ -110,6 +110,14 @@ func TestDiskIsFull(t *testing.T) {
 	}
 }
 
+func TestLongTextIsNotQueued(t *testing.T) {
+	l := &Log{records: make(chan Record, 1)}
+	l.Write(Record{On: strings.Repeat("a", 4<<20)})
+	if r := <-l.records; r.On != strings.Repeat("a", maxWrittenText)+"…" {
+		t.Errorf("the record keeps %d bytes", len(r.On))
+	}
+}
+
 // Write drops and counts the records that do not fit into the queue.
 func TestWriteDoesNotWait(t *testing.T) {
 	l := &Log{records: make(chan Record, 1)}

@@ -215,10 +215,6 @@ func (r *reader) add(line []byte, f *logFile) {
 	if r.Match != nil && !r.Match(&record) {
 		return
 	}
-	for _, field := range []*string{&record.User, &record.Source, &record.What, &record.Protocol, &record.On, &record.Result, &record.Error} {
-		if len(*field) > maxFieldText {
-			*field = strings.ToValidUTF8((*field)[:maxFieldText], "") + "…"
-		}
-	}
+	record.shorten(maxFieldText)
 	r.page.Records = append(r.page.Records, Entry{Record: record, Position: f.position()})
 }

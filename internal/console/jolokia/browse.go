@@ -49,7 +49,7 @@ func (v *view) pages(q master.Question, form rowForm, browse func(master.Questio
 		return nil, v.s.Elsewhere(errSlave)
 	}
 	rows := []any{}
-	err := v.exchange.Browse(v.b.Budget(), func() (memory int, _ error) {
+	err := v.exchange.Browse(func() (memory int, _ error) {
 		for size, scanned := 0, 0; ; {
 			page, err := browse(q)
 			if err != nil {

@@ -1,12 +1,14 @@
 package jolokia
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -297,6 +299,9 @@ func (a *responder) exec(r *request) (any, error) {
 		if args[i], err = convert(raw, op.args[i].kind); err != nil {
 			return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("argument %d of %s (%s): %v", i+1, op.name, op.args[i].kind, err), http.StatusBadRequest}
 		}
+	}
+	if err := cmp.Or(a.short, a.exchange.Reserve(budget.Browse, 0)); err != nil { // an operation may wait for long, so it keeps no turn
+		return nil, err
 	}
 	a.recordOperation(r, b, names)
 	v, err := op.do(&a.view, b.load(), args)

@@ -41,8 +41,7 @@ func Handler() http.Handler { return Restricted(func() *webaccess.Jolokia { retu
 func Restricted(current func() *webaccess.Jolokia, secure bool) http.Handler {
 	listed := new(registrations)
 	return http.HandlerFunc(func(client http.ResponseWriter, r *http.Request) {
-		w := budget.NewExchange(client, r)
-		defer w.Release()
+		w := client.(*budget.Exchange)
 		a, policy := newResponder(r), current()
 		a.exchange, a.listed = w, listed
 		a.client, a.policy, a.refusal = w, policy, checkTransport(policy, r, secure)
@@ -51,13 +50,17 @@ func Restricted(current func() *webaccess.Jolokia, secure bool) http.Handler {
 			kind = "application/json"
 		}
 		w.Header().Set("Content-Type", kind+"; charset=utf-8")
-		list, bulk, err := receive(w, r)
+		list, bulk, err := receive(r, model.LimitJSON(w, http.MaxBytesReader(w, r.Body, maxBody)))
 		if err == nil { // the server detects a disconnect only after the end of the body, which a GET may have too
 			_, err = io.Copy(io.Discard, r.Body)
 		}
 		var body []byte
 		switch {
 		case err != nil:
+			if w.Refuse(maxBody); errors.Is(err, budget.ErrShort) {
+				http.Error(w, err.Error(), model.Status(err))
+				return
+			}
 			body = a.appendJSON(nil, a.failure(err, http.StatusBadRequest), 0)
 		case bulk:
 			body = append(body, '[')
@@ -81,8 +84,8 @@ func Restricted(current func() *webaccess.Jolokia, secure bool) http.Handler {
 	})
 }
 
-// receive parses the Jolokia requests in an HTTP request.
-func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool, err error) {
+// receive parses the Jolokia requests in an HTTP request, whose body is in.
+func receive(r *http.Request, in io.Reader) (list []request, bulk bool, err error) {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		path, err := url.PathUnescape(strings.TrimPrefix(r.URL.EscapedPath(), prefix))
@@ -95,7 +98,7 @@ func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool,
 		one, err := parsePath(path)
 		return []request{one}, false, err
 	case http.MethodPost:
-		body, err := io.ReadAll(model.LimitJSON(http.MaxBytesReader(w, r.Body, maxBody)))
+		body, err := io.ReadAll(in)
 		if err != nil {
 			return nil, false, err
 		}
@@ -177,6 +180,7 @@ func (a *responder) respond(b []byte, r *request) []byte {
 	}
 	began := a.s.Now().Unix() // the client's next ifModifiedSince, which must not be later than the state that it gets
 	value, err := a.audited(r)
+	err = cmp.Or(a.short, err)
 	if err == nil && r.Type != "list" {
 		value, _ = a.walk(value, slices.DeleteFunc(slices.Clone(r.path), func(p string) bool { return p == "" }))
 	}

@@ -67,9 +67,7 @@ func (a *responder) recordOperation(r *request, b *bean, names []string) {
 // request is empty. The body of r remains readable.
 func Commands(r *http.Request) (types []string) {
 	var read bytes.Buffer
-	trial := *r
-	trial.Body = io.NopCloser(io.TeeReader(r.Body, &read))
-	list, _, err := receive(nil, &trial)
+	list, _, err := receive(r, model.LimitJSON(nil, http.MaxBytesReader(nil, io.NopCloser(io.TeeReader(r.Body, &read)), maxBody)))
 	if read.Len() > 0 {
 		r.Body = io.NopCloser(io.MultiReader(&read, r.Body))
 	}

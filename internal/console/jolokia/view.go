@@ -36,7 +36,8 @@ type view struct {
 		byUniqueName map[string]message.Destination
 	}
 
-	exchange *budget.Exchange // has the memory of browsed messages
+	exchange *budget.Exchange // has the memory of the lists and of browsed messages
+	short    error            // a list is missing for lack of memory, so the remaining requests fail
 }
 
 func newView(ctx context.Context) view {
@@ -54,8 +55,10 @@ func (v *view) refresh() {
 }
 
 func cachedList[T any](v *view, list *[]T, read func(*master.Scope) []T) []T {
-	if *list == nil && v.b != nil {
-		*list = read(v.b)
+	if *list == nil && v.b != nil && v.short == nil {
+		if v.short = v.exchange.ReserveList(budget.Browse); v.short == nil {
+			*list = read(v.b)
+		}
 	}
 	return *list
 }

@@ -71,9 +71,28 @@ var readOptions = json.JoinOptions(json.RejectUnknownMembers(true), json.MatchCa
 
 // Unmarshal decodes a NewMessage or a slice of them. It refuses what it would have to ignore or change: unknown fields,
 // repeated names and invalid UTF-8. Empty input leaves v unchanged.
-func Unmarshal(r io.Reader, v any) error {
+func Unmarshal(r io.Reader, v any) error { return unmarshal(r, v, readOptions) }
+
+// UnmarshalAtMost returns an Unmarshal that stops before it decodes more than most messages.
+func UnmarshalAtMost(most int) func(io.Reader, any) error {
+	return func(r io.Reader, v any) error {
+		n, tooMany := 0, fmt.Errorf("the batch has too many messages: at most %d are allowed", most)
+		err := unmarshal(r, v, json.JoinOptions(readOptions, json.WithUnmarshalers(json.UnmarshalFromFunc(func(*jsontext.Decoder, *NewMessage) error {
+			if n++; n > most {
+				return tooMany
+			}
+			return errors.ErrUnsupported // selects the default decoding
+		}))))
+		if n > most {
+			return tooMany
+		}
+		return err
+	}
+}
+
+func unmarshal(r io.Reader, v any, options json.Options) error {
 	d := jsontext.NewDecoder(r)
-	if err := json.UnmarshalDecode(d, v, readOptions); err == io.EOF {
+	if err := json.UnmarshalDecode(d, v, options); err == io.EOF {
 		return nil
 	} else if err != nil {
 		return explain(err)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -25,15 +26,18 @@ import (
 // the limit up to tenfold.
 const defaultMaxObjects = 1000
 
-// Handler returns the handler for /metrics. The request's context must carry a model.Session.
+// Handler returns the handler for /metrics. It must be called by model.Session.Serve.
 func Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s := model.From(r.Context())
-		if err := s.May(model.Monitor, "read the metrics"); err != nil {
+		s, q := model.From(r.Context()), r.URL.Query()
+		err := s.May(model.Monitor, "read the metrics")
+		if err == nil && q.Get("per_object") == "true" {
+			err = w.(*budget.Exchange).ReserveList(budget.Browse)
+		}
+		if err != nil {
 			http.Error(w, err.Error(), model.Status(err))
 			return
 		}
-		q := r.URL.Query()
 		maxObjects := defaultMaxObjects
 		if n, err := strconv.Atoi(q.Get("max_objects")); err == nil && n >= 0 {
 			maxObjects = min(n, 10*defaultMaxObjects)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
@@ -45,6 +46,7 @@ func (p *page) node(s *model.Session) {
 	} else {
 		p.backup(s.LatestBackup())
 	}
+	p.memory(s.Budget)
 	p.integrity(&st)
 	p.members(st)
 	p.edges(st)
@@ -58,6 +60,15 @@ func (p *page) node(s *model.Session) {
 	p.single("go_goroutines", "Number of goroutines.", float64(process.Goroutines))
 	p.single("go_memstats_heap_inuse_bytes", "Memory used by heap objects.", float64(process.HeapUsed))
 	p.single("go_memstats_heap_sys_bytes", "Memory that the heap has obtained from the operating system.", float64(process.HeapSystem))
+}
+
+func (p *page) memory(b *budget.Budget) {
+	p.single("quorate_client_memory_limit_bytes", "Size of the node's budget for everything that grows with its clients.", float64(b.Size()))
+	var used []sample
+	for use := range budget.Uses {
+		used = append(used, sample{labels("use", use.String()), float64(b.Used(use))})
+	}
+	p.metric("quorate_client_memory_used_bytes", "Part of the node's budget for clients that is in use, by purpose.", used)
 }
 
 func (p *page) backup(latest *backup.Receipt) {

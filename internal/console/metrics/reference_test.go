@@ -147,9 +147,9 @@ func (n standbyNode) Status() console.Status {
 
 func scrapeNode(t *testing.T, n model.Node, query string) string {
 	t.Helper()
-	ctx := model.New(n, time.Now).With(model.User{Role: model.Monitor}).Into(t.Context())
+	s := model.New(n, time.Now).With(model.User{Role: model.Monitor})
 	w := httptest.NewRecorder()
-	Handler().ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/metrics"+query, nil))
+	s.Serve(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics"+query, nil), Handler())
 	if w.Code != http.StatusOK {
 		t.Fatalf("status %d: %s", w.Code, w.Body)
 	}

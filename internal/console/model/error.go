@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/console"
@@ -49,6 +50,7 @@ type Failure struct {
 
 // Failures lists the classes. The first one that includes an error applies.
 var Failures = []Failure{
+	{"memoryShort", http.StatusServiceUnavailable, "The request has waited in vain for memory, and was not executed. Repeat it later.", "", is(budget.ErrShort)},
 	{"forbidden", http.StatusForbidden, "The user lacks a role or a permission.", "", either(is(ErrForbidden, ErrForeign), ofKind(broker.KindSecurity))},
 	{"invalidSelector", http.StatusBadRequest, "The selector is invalid.", "selector", either(isSelectorError, ofKind(broker.KindInvalidSelector))},
 	{"invalidRequest", http.StatusBadRequest, "A field or a parameter is invalid.", "", either(is(ErrBad), ofKind(broker.KindInvalidArgument))},

@@ -19,6 +19,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -73,7 +75,8 @@ type Connector struct {
 // destinations that the permissions of its user cover.
 type Model struct {
 	Node
-	Dial forward.Dial // nil outside a cluster; must be set before the first request
+	Dial   forward.Dial   // nil outside a cluster; must be set before the first request
+	Budget *budget.Budget // pays for the requests; may be replaced before the first one
 	*nodeState
 
 	principal *broker.Principal // see User
@@ -92,7 +95,7 @@ type nodeState struct {
 
 // New returns the model of a node. now returns the wall-clock time.
 func New(n Node, now func() time.Time) *Model {
-	return &Model{Node: n, nodeState: &nodeState{now: now, charts: charts.New()}}
+	return &Model{Node: n, Budget: budget.New(limits.BaseMemory), nodeState: &nodeState{now: now, charts: charts.New()}}
 }
 
 // Now returns the node's current time.

@@ -57,9 +57,7 @@ func newGateway(patterns func() []webaccess.PathSpec, guard func() *access.Guard
 
 // ServeHTTP implements http.Handler.
 func (g *gateway) ServeHTTP(client http.ResponseWriter, r *http.Request) {
-	w := budget.NewExchange(client, r)
-	defer w.Release()
-	s := model.From(r.Context())
+	w, s := client.(*budget.Exchange), model.From(r.Context())
 	switch err := s.Attempt(messageAction(r), r.URL.Path, func() error { return g.serve(w, r, s) }); {
 	case errors.Is(err, broker.ErrTokenExpired):
 		challenge(w, r, err)
@@ -143,14 +141,13 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 	if r.ContentLength > limit {
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, r.ContentLength, limit)
 	}
-	w.Receive(b.Budget())
 	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	body, err := postedBody(r, limit)
 	if err == nil {
 		err = skipBody(r)
 	}
-	w.Received()
 	if err != nil {
+		w.Refuse(limit)
 		return err
 	}
 	if r.FormValue("action") == "unsubscribe" && r.FormValue("clientId") != "" {
@@ -381,7 +378,7 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session, ses
 	}
 	written := false
 	if d != nil && r.Context().Err() == nil {
-		memory := w.Respond(c.conn.Budget(), budget.Convert)
+		memory := w.Respond(budget.Convert)
 		var m *message.Message
 		if m, err = new(payload.Form).Convert(memory, d.Message); err == nil {
 			written, err = true, writeBody(w, r, responseOf(w, r, d, m), func() { answered = g.readers.beginAnswer(key) })

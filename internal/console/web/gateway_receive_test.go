@@ -55,7 +55,7 @@ func TestReaderEndsWithItsConnection(t *testing.T) {
 		st, g := station.New(t, master.Config{}), newGateway(func() []webaccess.PathSpec { return nil }, nil).(*gateway)
 		get := func(query string) int {
 			w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
-			g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, messagesPath+"/news?"+query, nil))
+			serveInSession(g, w, httptest.NewRequestWithContext(ctx, http.MethodGet, messagesPath+"/news?"+query, nil))
 			return w.Code
 		}
 		get("clientId=idle&readTimeout=0")
@@ -84,7 +84,7 @@ func TestPollerLearnsOfAChangeOfMaster(t *testing.T) {
 		want := func(status int, method, query string) {
 			t.Helper()
 			w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
-			if g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, messagesPath+"/news?readTimeout=0&"+query, nil)); w.Code != status {
+			if serveInSession(g, w, httptest.NewRequestWithContext(ctx, method, messagesPath+"/news?readTimeout=0&"+query, nil)); w.Code != status {
 				t.Errorf("%s: status %d, want %d: %s", query, w.Code, status, w.Body)
 			}
 			synctest.Wait()
@@ -172,7 +172,7 @@ func TestResetOfStatisticsNeedsAnOperator(t *testing.T) {
 	for role, want := range map[model.Role]int{model.Monitor: http.StatusForbidden, model.Operator: http.StatusOK} {
 		w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Role: role, Client: true, OfBroker: true}).Into(t.Context())
 		const request = messagesPath + "/ActiveMQ.Statistics.Broker?JMSReplyTo=queue://r&ActiveMQ.Statistics.Broker.Reset=true"
-		if newGateway(func() []webaccess.PathSpec { return nil }, nil).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, request, nil)); w.Code != want {
+		if serveInSession(newGateway(func() []webaccess.PathSpec { return nil }, nil), w, httptest.NewRequestWithContext(ctx, http.MethodPost, request, nil)); w.Code != want {
 			t.Errorf("%v: status %d, want %d", role, w.Code, want)
 		}
 	}
@@ -210,7 +210,7 @@ func TestBlockedSendEndsWithItsClient(t *testing.T) {
 			status, unused := make(chan int, 1), strings.NewReader("{}")
 			go func() {
 				w := httptest.NewRecorder()
-				newGateway(func() []webaccess.PathSpec { return nil }, nil).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, messagesPath+"/full?type=queue&body=text", unused))
+				serveInSession(newGateway(func() []webaccess.PathSpec { return nil }, nil), w, httptest.NewRequestWithContext(ctx, http.MethodPost, messagesPath+"/full?type=queue&body=text", unused))
 				status <- w.Code
 			}()
 			if synctest.Wait(); len(status) != 0 {
@@ -241,7 +241,7 @@ func topicClient(t *testing.T, st *station.Station) func(login, method, query st
 			method = "GET"
 			disconnect()
 		}
-		g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, messagesPath+"/news?clientId=c&readTimeout=10&"+query, nil))
+		serveInSession(g, w, httptest.NewRequestWithContext(ctx, method, messagesPath+"/news?clientId=c&readTimeout=10&"+query, nil))
 		if synctest.Wait(); w.Code != status || body != "" && w.Body.String() != body {
 			t.Errorf("got %d %q, want %d %q", w.Code, w.Body, status, body)
 		}
@@ -403,7 +403,7 @@ func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
 			first, second := httptest.NewRecorder(), httptest.NewRecorder()
 			for _, w := range []*httptest.ResponseRecorder{first, second} {
 				ctx := st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
-				go g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", messagesPath+"/q?type=queue&readTimeout=0&clientId="+client, nil))
+				go serveInSession(g, w, httptest.NewRequestWithContext(ctx, "GET", messagesPath+"/q?type=queue&readTimeout=0&clientId="+client, nil))
 				if synctest.Wait(); w == first && !st.CommitMarks() {
 					t.Fatal("the first delivery has proposed no marks")
 				}

@@ -34,7 +34,7 @@ func (s *script) want(want, method, path string) {
 	w, ctx := httptest.NewRecorder(), s.st.Model.With(model.User{Name: s.user, Client: true}).Into(s.t.Context())
 	r := httptest.NewRequestWithContext(ctx, method, messagesPath+path, nil)
 	r.Header.Set("Cookie", s.cookie)
-	s.gateway.ServeHTTP(w, r)
+	serveInSession(s.gateway, w, r)
 	if set := w.Header().Get("Set-Cookie"); set != "" {
 		s.cookie, _, _ = strings.Cut(set, ";")
 	}
@@ -135,4 +135,9 @@ func TestSessionsDoNotLockOutAClientID(t *testing.T) {
 			t.Errorf("got %v with %d readers; the oldest session remains: %t", err, len(rs.all), oldest != nil)
 		}
 	})
+}
+
+// serveInSession serves a request whose context has a session.
+func serveInSession(h http.Handler, w http.ResponseWriter, r *http.Request) {
+	model.From(r.Context()).Serve(w, r, h)
 }

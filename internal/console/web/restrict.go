@@ -395,7 +395,12 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		if session == nil {
 			return
 		}
-		if !s.establish(r.Context()) {
+		switch {
+		case s.establish(r.Context()):
+		case model.IsBrief(r) && !isGatewayRequest(r):
+			w.Header().Set("Connection", "close")
+			r = r.WithContext(model.OnReserve(r.Context()))
+		default:
 			w.Header().Set("Retry-After", "1")
 			closeWith(w, fmt.Errorf("the console serves at most %d connections at a time", s.cfg.MaxConnections), http.StatusServiceUnavailable)
 			return
@@ -408,7 +413,7 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			return
 		}
 		if r = forward.WithCaller(r, caller); !forwarded(s.cfg.Model, w, r) {
-			next.ServeHTTP(w, r.WithContext(session.Into(r.Context())))
+			session.Serve(w, r, next)
 		}
 	})
 }

@@ -63,7 +63,7 @@ type Config struct {
 	Accepts func(forward.Connection) error
 }
 
-// HealthReserve is the number of connections that only health checks and pending logins may use.
+// HealthReserve is the number of connections that only health checks, pending logins and brief requests may use; see model.OnReserve.
 const HealthReserve = 12
 
 // Server serves HTTP on the connections passed to [Server.Serve].

@@ -18,7 +18,6 @@ func Local(m *model.Model) http.Handler {
 	mux.Handle("/api/jolokia/", jolokia.Handler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, source := console.Caller(r.Context())
-		s := m.With(model.User{Name: name, Source: source, Role: model.Admin})
-		mux.ServeHTTP(w, r.WithContext(s.Into(r.Context())))
+		m.With(model.User{Name: name, Source: source, Role: model.Admin}).Serve(w, r, mux)
 	})
 }

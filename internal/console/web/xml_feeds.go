@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
@@ -121,6 +122,9 @@ func destinationsFeed(w http.ResponseWriter, r *http.Request, kind message.Kind)
 func subscribersFeed(w http.ResponseWriter, r *http.Request) {
 	s := model.From(r.Context())
 	b, err := s.Serving()
+	if err == nil {
+		err = w.(*budget.Exchange).ReserveList(budget.Browse)
+	}
 	if err != nil {
 		writeError(w, s.Elsewhere(err))
 		return

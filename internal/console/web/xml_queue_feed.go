@@ -61,10 +61,8 @@ func viewOf(query url.Values) (feedView, error) {
 	return feedView{}, fmt.Errorf("%w: view must be simple, xml or rss, and feedType must be rss_2.0 or atom_1.0", model.ErrBad)
 }
 
-func queueFeed(client http.ResponseWriter, r *http.Request) {
-	w := budget.NewExchange(client, r)
-	defer w.Release()
-	if err := serveQueueFeed(w, r); err != nil {
+func queueFeed(w http.ResponseWriter, r *http.Request) {
+	if err := serveQueueFeed(w.(*budget.Exchange), r); err != nil {
 		writeError(w, err)
 	}
 }
@@ -119,7 +117,7 @@ func serveQueueFeed(w *budget.Exchange, r *http.Request) error {
 // As in ActiveMQ, a missing queue is empty.
 func readFeedPart(ctx context.Context, w *budget.Exchange, b *master.Scope, queue string, q *master.Question, most int) (part []*message.Message, err error) {
 	q.Most = min(most, model.LongestPage)
-	err = w.Browse(b.Budget(), func() (size int, _ error) {
+	err = w.Browse(func() (size int, _ error) {
 		page, err := b.Browse(ctx, queue, *q)
 		if err != nil && broker.KindOf(err) != broker.KindInvalidDestination {
 			return 0, err

@@ -14,6 +14,7 @@ import (
 
 const (
 	maxPageBytes  = 4 << 20
+	headerGrowth  = 8   // short properties take this multiple of their stored size once they are decoded
 	maxPageBlocks = 256 // a page ends after it has searched this many
 	maxArrivals   = 8   // blocks whose arrivals a read keeps
 )
@@ -244,7 +245,7 @@ func (r *consumedReader) arrivalOf(left *record) (a *arrival, excluded bool) {
 // add adds a message, and reports whether the part has space for another.
 func (r *consumedReader) add(m *encoded, left *record) bool {
 	m.Cursor, m.At, m.Place, m.Consumer = r.Next, instant(left.at), *left.place, store.DecodeClient(left.actor)
-	r.Messages, r.size = append(r.Messages, *m), r.size+len(m.Header)+len(m.Body)
+	r.Messages, r.size = append(r.Messages, *m), r.size+headerGrowth*len(m.Header)+len(m.Body)
 	return len(r.Messages) < min(cmp.Or(r.q.Limit, MaxPage), MaxPage) && r.size < maxPageBytes
 }
 

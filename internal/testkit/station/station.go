@@ -40,6 +40,7 @@ func New(t testing.TB, cfg master.Config) *Station {
 	t.Helper()
 	s := &Station{Node: solo.Start(t, cfg)}
 	s.Model = model.New(s, time.Now)
+	s.Model.Budget = s.Broker.Budget()
 	return s
 }
 
@@ -67,7 +68,7 @@ func (s *Station) Changes() []console.Change {
 // As wraps a handler so that every request is authenticated as u.
 func (s *Station) As(u model.User, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r.WithContext(s.Model.With(u).Into(r.Context())))
+		s.Model.With(u).Serve(w, r, next)
 	})
 }
 
