@@ -5,13 +5,21 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/console/web"
+	"github.com/quorate/quorate/internal/testkit/station"
 )
 
 func fileWith(t *testing.T, text string) string {
@@ -63,6 +71,39 @@ func TestFileWithABadLineSendsNothing(t *testing.T) {
 	}
 	if out := run("message", "send", "q", "--file", file, "--ttl", "1h"); !strings.HasPrefix(out, "1002 sent") {
 		t.Errorf("got %s", out)
+	}
+}
+
+func TestInputIsCheckedAgainstTheLimitsOfTheNode(t *testing.T) {
+	const largest = 1 << 20
+	memory := budget.New(limits.BaseMemory)
+	memory.LimitMessages(largest)
+	st := station.New(t, master.Config{Limits: master.Limits{Budget: memory}})
+	srv := console.New(st, slog.New(slog.DiscardHandler))
+	srv.Mount("/api/", web.Local(st.Model))
+	t.Setenv("QUORATE_DATA", listen(t, srv))
+	text := func(n int) string { return `"` + strings.Repeat("a", n) + `"` }
+	for line, want := range map[string]string{
+		`{"text":` + text(3*largest) + `}`:                                       "bytes of JSON",
+		`{"text":` + text(largest+1) + `}`:                                       "the limit for one message is 1048576",
+		`{"properties":{"a":` + text(300_000) + `}}`:                             "the limit for a persistent message",
+		`{"persistent":false,"properties":{"a":` + text(600_000) + `}}`:          "move properties into the body",
+		`{"body":{"list":[` + strings.Repeat("0,", model.MaxJSONValues) + `0]}}`: "JSON values",
+	} {
+		_, stderr, code := quorate(t, "message", "send", "q", "--file", fileWith(t, numberedLines(5)+line))
+		if code != 1 || !regexp.MustCompile(`line 6: .*`+want+`.*nothing was sent`).MatchString(stderr) || len(st.Changes()) > 0 {
+			t.Errorf("status %d: %.300s, want %q", code, stderr, want)
+		}
+	}
+	must(t, "message", "send", "q", "--file", fileWith(t, `{"text":`+text(largest)+`}`))
+
+	c, in := messageSendCommand(), strings.NewReader(text(3*largest))
+	c.SetIn(in)
+	c.SetOut(io.Discard)
+	c.SetErr(io.Discard)
+	c.SetArgs([]string{"q"})
+	if err := c.ExecuteContext(t.Context()); !strings.Contains(fmt.Sprint(err), "more than 1048576 bytes") || in.Len() < largest {
+		t.Errorf("got %v, and %d bytes are unread", err, in.Len())
 	}
 }
 

@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -11,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/message"
@@ -65,7 +70,7 @@ fails, it says what it has sent and how to continue.`,
 		if m.Properties, err = parseProperties(*properties); err != nil {
 			return err
 		}
-		if err := readBody(&m, args[1:], c.InOrStdin()); err != nil {
+		if err := s.readBody(c.Context(), &m, args[1:], c.InOrStdin()); err != nil {
 			return err
 		}
 		var sent api.Sent
@@ -85,11 +90,11 @@ fails, it says what it has sent and how to continue.`,
 }
 
 // readBody sets the body of m to the argument, if there is one, or else to the input.
-func readBody(m *api.NewMessage, args []string, in io.Reader) (err error) {
+func (s *sockets) readBody(ctx context.Context, m *api.NewMessage, args []string, in io.Reader) (err error) {
 	var body []byte
 	if len(args) > 0 {
 		body = []byte(args[0])
-	} else if body, err = io.ReadAll(in); err != nil {
+	} else if body, err = s.readAccepted(ctx, in); err != nil {
 		return err
 	}
 	if utf8.Valid(body) {
@@ -98,6 +103,32 @@ func readBody(m *api.NewMessage, args []string, in io.Reader) (err error) {
 		m.Base64 = body
 	}
 	return nil
+}
+
+// readAccepted reads a body, and stops as soon as the master would refuse its size.
+func (s *sockets) readAccepted(ctx context.Context, in io.Reader) ([]byte, error) {
+	limit, err := s.sizeLimits(ctx)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(io.LimitReader(in, int64(limit.Body)+1))
+	if len(body) > limit.Body {
+		return nil, fmt.Errorf("standard input has more than %d bytes, which is the limit for one message", limit.Body)
+	}
+	return body, err
+}
+
+// sizeLimits asks the master for its limits for one message. The restrictions of a console can hide them.
+func (s *sockets) sizeLimits(ctx context.Context) (broker.SizeLimits, error) {
+	var o api.Overview
+	err := s.onMaster(ctx, func(node *console.Client) error {
+		err := node.Ask(ctx, http.MethodGet, "/api/v1/overview", nil, &o)
+		if o.Message = cmp.Or(o.Message, guessSizeLimits(node)); isTransient(err) {
+			return err
+		}
+		return nil
+	})
+	return o.Message, err
 }
 
 // parseProperties parses the values of --property. A repeated name keeps its last value.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -21,10 +20,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/messagejson"
 	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 const (
@@ -39,6 +41,7 @@ type fileSend struct {
 	command    *cobra.Command
 	kind, name string // of the destination
 	ttl        *int64 // milliseconds; nil keeps the expiry of each message
+	limits     broker.SizeLimits
 
 	producer string
 	resumed  int // messages that earlier runs have sent
@@ -51,7 +54,7 @@ type fileSend struct {
 type pendingBatch struct {
 	json   []byte
 	lines  []int // of each message
-	values int   // an upper bound for the JSON values
+	values int   // of JSON
 }
 
 func (f *fileSend) run(file, resume string) error {
@@ -72,7 +75,13 @@ func (f *fileSend) run(file, resume string) error {
 	if err := f.reachable(f.command.Context()); err != nil {
 		return err
 	}
-	err := f.sendAll(in)
+	err := throughFailover(f.command.Context(), f.command.ErrOrStderr(), func() (err error) {
+		f.limits, err = f.sizeLimits(f.command.Context())
+		return err
+	})
+	if err == nil {
+		err = f.sendAll(in)
+	}
 	result := sentFile{change: change{To: f.kind + "://" + f.name, Change: &api.Change{Done: f.sent - f.resumed}}, Doubtful: f.doubtful}
 	result.Permanent = result.Done+f.doubtful > 0
 	if setResult(f.command.Context(), &result); err != nil {
@@ -175,7 +184,7 @@ func rewinder(in io.Reader) func() error {
 
 // each calls fn with the messages of in that no earlier run has sent.
 func (f *fileSend) each(in io.Reader, fn func(messagejson.Record) error) error {
-	records := messagejson.NewReader(bufio.NewReaderSize(in, batchBytes))
+	records := messagejson.NewReader(bufio.NewReaderSize(in, batchBytes), api.MaxMessageJSON(f.limits.Body)-len("[]"))
 	for n := 0; ; n++ {
 		switch r, err := records.Next(); {
 		case err == io.EOF && n < f.resumed:
@@ -192,16 +201,9 @@ func (f *fileSend) each(in io.Reader, fn func(messagejson.Record) error) error {
 	}
 }
 
-// check returns the error with which the API would refuse the form of a message.
+// check returns the error with which the node would refuse the form or the size of a message.
 func (f *fileSend) check(r messagejson.Record) error {
-	m, err := r.Parse()
-	if err == nil {
-		if f.ttl != nil {
-			m.TimeToLive = f.ttl
-		}
-		_, err = m.Decode(time.Now(), "")
-	}
-	switch {
+	switch err := f.refusal(r); {
 	case errors.Is(err, messagejson.ErrExpired):
 		return fmt.Errorf("line %d: %w with --ttl", r.Line, err)
 	case err != nil:
@@ -210,11 +212,39 @@ func (f *fileSend) check(r messagejson.Record) error {
 	return nil
 }
 
+func (f *fileSend) refusal(r messagejson.Record) error {
+	if _, err := countValues(r); err != nil {
+		return err
+	}
+	n, err := r.Parse()
+	if err != nil {
+		return err
+	}
+	n.TimeToLive = cmp.Or(f.ttl, n.TimeToLive)
+	m, err := n.Decode(time.Now(), "")
+	if err != nil {
+		return err
+	}
+	m.Destination = message.Destination{Kind: message.Queue, Name: f.name}
+	if size := len(m.AppendHeader(nil)); m.Persistent && size > store.MaxHeader {
+		return fmt.Errorf("the headers and properties have %d bytes, and the limit for a persistent message is %d", size, store.MaxHeader)
+	}
+	return f.limits.Check(m)
+}
+
+// countValues returns the number of JSON values that a message adds to a batch.
+func countValues(r messagejson.Record) (int, error) {
+	c := model.JSONCounter{Values: 1}
+	err := c.Add(r.JSON)
+	return c.Values, err
+}
+
 // add appends a message to the batch. If the batch is full, add sends it first.
 func (f *fileSend) add(ctx context.Context, r messagejson.Record) error {
-	b, values := &f.batch, 1
-	for _, separator := range []string{",", "[", "{"} {
-		values += bytes.Count(r.JSON, []byte(separator))
+	b := &f.batch
+	values, err := countValues(r)
+	if err != nil { // the file has changed since its check
+		return fmt.Errorf("line %d: %w", r.Line, err)
 	}
 	if len(b.lines) == api.MaxBatch || len(b.json)+len(r.JSON) > batchBytes || b.values+values > model.MaxJSONValues {
 		if err := f.flush(ctx); err != nil {

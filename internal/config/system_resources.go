@@ -30,6 +30,9 @@ func memoryLimit(heap, granted int64) int64 {
 	return limits.BaseMemory
 }
 
+// ContainerMemory returns the memory limit of this process in bytes, or 0.
+func ContainerMemory() int64 { return cgroupMemoryLimit("/") }
+
 // cgroupMemoryLimit returns the lowest memory limit of this process's control groups, or 0 if there
 // is none. A container sees its own group as the root. A systemd service is several levels below
 // the root, and each level may have a limit. The kernel throttles a process above memory.high, so that is a

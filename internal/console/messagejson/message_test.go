@@ -312,7 +312,7 @@ func FuzzDecode(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		record, err := NewReader(strings.NewReader(text)).Next()
+		record, err := NewReader(strings.NewReader(text), 1<<20).Next()
 		if err != nil {
 			return
 		}

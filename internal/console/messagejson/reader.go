@@ -17,6 +17,7 @@ import (
 type Reader struct {
 	lines   lineCounter
 	decoder *jsontext.Decoder
+	limit   int
 }
 
 // A Record is the JSON text of one message in a file.
@@ -25,16 +26,22 @@ type Record struct {
 	JSON []byte // valid until the next call of Next
 }
 
-// NewReader returns a Reader for r, which should be buffered.
-func NewReader(r io.Reader) *Reader {
-	in := &Reader{lines: lineCounter{r: transform.NewReader(r, unicode.BOMOverride(transform.Nop))}}
+// NewReader returns a Reader for r, which should be buffered. It reads little more than limit bytes of one message.
+func NewReader(r io.Reader, limit int) *Reader {
+	in := &Reader{limit: limit, lines: lineCounter{r: transform.NewReader(r, unicode.BOMOverride(transform.Nop))}}
 	in.decoder = jsontext.NewDecoder(&in.lines)
 	return in
 }
 
+// spaceBytes allows for the white space before a message.
+const spaceBytes = 1 << 20
+
+var errStopped = errors.New("the text is too long")
+
 // Next returns the next message, or io.EOF. An error in the text names its line.
 func (r *Reader) Next() (Record, error) {
 	d := r.decoder
+	r.lines.stop = d.InputOffset() + int64(r.limit) + spaceBytes
 	for kind := d.PeekKind(); kind == ']' || kind == '[' && d.StackDepth() == 0; kind = d.PeekKind() {
 		if _, err := d.ReadToken(); err != nil {
 			return Record{}, r.locate(err, 0)
@@ -44,6 +51,8 @@ func (r *Reader) Next() (Record, error) {
 	line := r.lines.at(d.InputOffset() + int64(len(unread)-len(bytes.TrimLeft(unread, ", \t\r\n"))))
 	text, err := d.ReadValue()
 	switch {
+	case errors.Is(err, errStopped), len(text) > r.limit:
+		return Record{}, fmt.Errorf("line %d: the message has more than %d bytes of JSON, which is the node's limit", line, r.limit)
 	case err != nil:
 		return Record{}, r.locate(err, line)
 	case text.Kind() != '{':
@@ -78,13 +87,17 @@ func (r Record) Parse() (*NewMessage, error) {
 type lineCounter struct {
 	r      io.Reader
 	offset int64
+	stop   int64   // the offset at which Read fails
 	passed int     // newlines before the last offset
 	ends   []int64 // the offsets of the later newlines
 }
 
 // Read implements io.Reader.
 func (c *lineCounter) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
+	if c.offset >= c.stop {
+		return 0, errStopped
+	}
+	n, err := c.r.Read(p[:min(int64(len(p)), c.stop-c.offset)])
 	for line := range bytes.Lines(p[:n]) {
 		if c.offset += int64(len(line)); line[len(line)-1] == '\n' {
 			c.ends = append(c.ends, c.offset-1)

@@ -13,7 +13,7 @@ import (
 // readAll returns the line and the text of each message in a file, and the error that ends it.
 func readAll(file string) string {
 	var all strings.Builder
-	for r := NewReader(iotest.OneByteReader(strings.NewReader(file))); ; {
+	for r := NewReader(iotest.OneByteReader(strings.NewReader(file)), 1<<20); ; {
 		record, err := r.Next()
 		if err == io.EOF {
 			return all.String()
@@ -48,6 +48,19 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	} {
 		if got := readAll(c[0]); got != c[1] {
 			t.Errorf("%q:\ngot  %s\nwant %s", c[0], got, c[1])
+		}
+	}
+}
+
+func TestReaderStopsInALongMessage(t *testing.T) {
+	const short = `{"text":"a"}`
+	for _, length := range []int{2, 8 << 20} {
+		file := strings.NewReader(short + "\n\n" + `{"text":"` + strings.Repeat("a", length) + `"}`)
+		r := NewReader(file, len(short))
+		must(r.Next())
+		_, err := r.Next()
+		if read := file.Size() - int64(file.Len()); !strings.HasPrefix(fmt.Sprint(err), "line 3: the message has more than 12 bytes") || read > 2<<20 {
+			t.Errorf("got %v after %d bytes", err, read)
 		}
 	}
 }
