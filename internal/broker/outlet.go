@@ -15,8 +15,7 @@ type Outlet interface {
 }
 
 // MaxUnwritten limits the bytes of deliveries that are not yet written to a connection. It bounds
-// the memory of a client that does not read, at any prefetch. The limit is lower while all connections
-// together exceed limits.UnwrittenMemory.
+// the memory of a client that does not read, at any prefetch. The limit is lower while the node's memory is scarce.
 const MaxUnwritten = 1 << 20
 
 // A Streamer is an Outlet that writes to a socket. The large deliveries of all Streamers share the node's budget.

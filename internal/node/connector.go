@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/config"
@@ -169,7 +168,6 @@ func (n *Node) amqpOptions(cfg config.Connector, set *connectorSet) amqp.Options
 		BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, UserIDs: n.cfg.Messaging.UserIDs, Steal: cfg.Steal, Logger: n.log,
 		WithoutSASL: cfg.WithoutSASL, Inactivity: inactivityOption(&cfg.IdleTimeout), MaxFrame: int(cfg.MaxAMQPFrame), MaxMessage: n.maxFrame(cfg), Credit: cfg.ProducerCredit, Transformer: cfg.Transformer,
 		MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
-		UnsettledBytes: int(limits.UnsettledMemory.Of(n.cfg.MemoryLimit)),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
@@ -123,10 +124,15 @@ func TestGroupsAfterLostFrames(t *testing.T) {
 	})
 }
 
+// withObjectMemory returns limits under which objects may take the given bytes.
+func withObjectMemory(bytes int) master.Limits {
+	return master.Limits{Budget: budget.NewOfSize(limits.BaseMemory, int64(bytes)*4/3+1)}
+}
+
 func TestMemoryBoundsGroups(t *testing.T) {
-	for name, c := range map[string]struct{ objectBytes, sent, kept int }{"plenty": {0, 1100, 1100}, "scarce": {4 << 20, 1100, 1024}, "exhausted": {4 * 100 * 520, 150, 100}} {
+	for name, c := range map[string]struct{ objectBytes, sent, kept int }{"plenty": {240 << 20, 1100, 1100}, "scarce": {4 << 20, 1100, 1024}, "exhausted": {4 * 100 * 520, 150, 100}} {
 		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, master.Config{Limits: master.Limits{Quotas: &limits.Quotas{ObjectBytes: int64(c.objectBytes)}}})
+			k := newCluster(t, master.Config{Limits: withObjectMemory(c.objectBytes)})
 			owner := k.connect(k.a, "")
 			s := owner.consume(q.Name)
 			for i := range c.sent {
@@ -216,7 +222,7 @@ func TestDeclineMovesOnlyItsGroup(t *testing.T) {
 
 func TestIdleQueueGivesUpGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, master.Config{Limits: master.Limits{Quotas: &limits.Quotas{ObjectBytes: 4 * 100 * 520}}})
+		k := newCluster(t, master.Config{Limits: withObjectMemory(4 * 100 * 520)})
 		c := k.connect(k.a, "")
 		c.consume("*")
 		send := func(name string, groups int, first bool) {

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/broker/policy"
@@ -181,7 +180,9 @@ func TestWideFanOutToIdleMailboxes(t *testing.T) {
 // The copies of a request are limited by their headers. The body is stored once.
 func TestLimitOfCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := solo.Start(t, master.Config{Limits: master.Limits{Transaction: 100_000, Quotas: &limits.Quotas{ObjectBytes: 100_000}}})
+		small := withObjectMemory(100_000)
+		small.Transaction = 100_000
+		n := solo.Start(t, master.Config{Limits: small})
 		c := startWide(t, n)
 		withHeader := func(size int) *message.Message { return stored(wideTopic, "h").With("p", strings.Repeat("v", size)) }
 		tx := c.begin()

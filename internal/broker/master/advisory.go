@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
@@ -384,11 +383,11 @@ func (a *advisor) forward(e *Event, topic message.Destination) (kept bool) {
 		}
 	}
 	for _, to := range targets {
-		if a.unsent.Add(int64(m.Size())) > a.master.share(limits.AdvisoryMemory)+int64(m.Size()) {
-			a.unsent.Add(-int64(m.Size()))
+		if !a.unsent.fits(0) {
 			a.lost.Add(1)
 			continue
 		}
+		a.unsent.add(int64(m.Size()))
 		a.outbox.post(forwardedAdvisory{m, to})
 	}
 	return kept
@@ -419,7 +418,7 @@ func (a *advisor) sendForwarded() {
 			if err != nil && c.Ctx.Err() == nil && a.master.host.ShouldLog("forward advisory") {
 				a.master.logFailure(err, "Cannot forward an advisory", "destination", f.to.String())
 			}
-			a.unsent.Add(-int64(f.msg.Size()))
+			a.unsent.add(-int64(f.msg.Size()))
 		}
 		c.Close()
 		clear(all)

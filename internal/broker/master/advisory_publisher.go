@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -30,8 +31,8 @@ type advisor struct {
 	lost     atomic.Int64
 	inbox    inbox[Event]
 	outbox   inbox[forwardedAdvisory]
-	unsent   atomic.Int64 // bytes in outbox
-	id       string       // prefix of the advisories' message ids
+	unsent   *sharedAccount // the messages in outbox
+	id       string         // prefix of the advisories' message ids
 	sequence uint64
 	bridges  sync.Map // the keys are the *bridgePeer of the running bridges
 
@@ -41,6 +42,7 @@ type advisor struct {
 func (a *advisor) init(ms *master) {
 	a.master, a.off = ms, ms.cfg.NoAdvisories
 	a.id = ms.name("ID:") + ":-1:1:"
+	a.unsent = ms.memory.open(budget.Requests, optionalPart)
 	a.inbox.init()
 	a.outbox.init()
 }

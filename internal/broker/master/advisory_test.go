@@ -446,6 +446,6 @@ func TestForwardedFullAdvisoriesEnd(t *testing.T) {
 	a.sends(queueNamed("log"), 1, 1)
 	wantKind(t, a.trySend(persistent(queueNamed("log"), "2"), nil), broker.KindResourceLimit)
 	w.expectAdvisories("FULL.Queue.log clientId=a")
-	r.until("the forward has ended", func() bool { return r.b.current().advisor.unsent.Load() == 0 })
+	r.until("the forward has ended", func() bool { return r.b.current().advisor.unsent.bytes.Load() == 0 })
 	w.expectNoAdvisory(r)
 }

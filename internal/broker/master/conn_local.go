@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -66,9 +67,10 @@ type connection struct {
 	clusterMark string // the part of a subscription's name that identifies the Quorate cluster behind a bridge, or ""
 	scheduledBy string // the propOwner of an internal connection without permissions
 
-	unackedBytes atomic.Int64 // see countUnacked
-	stall        stall
-	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
+	txMemory  *budget.Account // the open transactions that the connection has begun
+	rechecks  atomic.Bool     // a call of resumeConsumers is scheduled
+	stall     stall
+	admitting atomic.Int32 // commits and prepares of its transactions that wait for flow control
 
 	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit
 
@@ -97,7 +99,7 @@ type connection struct {
 }
 
 func (ms *master) newConn(info broker.ConnInfo, out broker.Outlet) *localConn {
-	shared := &connection{master: ms, since: ms.cfg.Now()}
+	shared := &connection{master: ms, since: ms.cfg.Now(), txMemory: ms.cfg.Limits.Budget.Account(budget.Transactions)}
 	shared.Init(ms.host, info, out)
 	shared.authorizer = authorizer{&shared.Caller, ms}
 	shared.main, shared.done = shared.newLine(), make(chan struct{})

@@ -112,7 +112,7 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 		c.clusterMark = "_@" + message.BrokerMark(info.Cluster, broker.NameOf(c.neighbour))
 	}
 	c.room = queue.NewByteBudget(broker.MaxUnwritten, c.reopened)
-	c.room.Join(&ms.unwritten)
+	c.room.Join(ms.deliveries)
 	c.Ctx, c.Cancel = context.WithCancel(ms.ctx)
 	if err := t.enter(c); err != nil {
 		c.Cancel()

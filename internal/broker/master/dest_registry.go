@@ -78,7 +78,7 @@ func (reg *registry) load() {
 	reg.temps, reg.subs, reg.clients = map[message.Destination]any{}, make(map[subscriber]*mailbox, durables), make(map[string][]*mailbox, durables)
 	reg.namedByDurables = map[string]int{}
 	reg.pinned = map[*subscription]struct{}{}
-	reg.resources.init(ms.cfg.Limits.Quotas)
+	reg.resources.init(ms.cfg.Limits.Quotas, &ms.memory)
 	reg.quotas = quotasOf(&ms.rules().Policies)
 	reg.creating = map[string]chan struct{}{}
 	reg.mu.Lock()

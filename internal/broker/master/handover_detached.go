@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/handover"
 	"github.com/quorate/quorate/internal/broker/queue"
@@ -20,6 +21,9 @@ import (
 // They come from a connection that has ended without a sign-off, or from a handover. The client, or its edge, takes them
 // over by creating them again.
 type detached struct {
+	lostMemory *sharedAccount // the objects of the lost clients at the last check
+	lostBytes  int64          // its bytes; only expire uses it
+
 	master  *master
 	clients map[detachedKey]*detachedClient
 	deleted map[message.Destination]struct{} // see noteDeletedLocked
@@ -68,6 +72,7 @@ type detachedClient struct {
 
 func (ds *detached) init(ms *master) {
 	ds.master, ds.clients, ds.added = ms, map[detachedKey]*detachedClient{}, make(chan struct{}, 1)
+	ds.lostMemory = ms.memory.open(budget.Objects, optionalPart)
 }
 
 // of returns the detached client whose objects c may take over, or nil.

@@ -94,7 +94,7 @@ func (u *usage) volatileSpace() int64 {
 // endedLocked returns the clients whose grace period has ended, that have no objects left, or that exceed a bound. free is
 // the volatileSpace.
 //
-// The lost clients together may grow by one handover's worth of memory, and may hold half of the space that other
+// The lost clients together may grow up to the limit of their account, and may hold half of the space that other
 // messages leave. Flow control bounds the backlog of the other clients. If the spill overruns nevertheless (see abortAtOverrun),
 // they keep twice Limits.Handover, unless a handover has begun.
 func (ds *detached) endedLocked(now time.Time, overrun bool, free int64) (ended []*detachedClient) {
@@ -131,10 +131,15 @@ func (ds *detached) endedLocked(now time.Time, overrun bool, free int64) (ended 
 	for _, d := range lost {
 		space += held(d)
 	}
-	lost = trim(lost, ms.share(limits.HandoverMemory), func(d *detachedClient) int64 { return d.growthLocked() + d.overheadLocked() })
-	trim(lost, space/2, held)
+	lost = trim(lost, ds.lostMemory.limit(), func(d *detachedClient) int64 { return d.growthLocked() + d.overheadLocked() })
+	overhead := int64(0)
+	for _, d := range trim(lost, space/2, held) {
+		overhead += d.overheadLocked()
+	}
+	ds.lostMemory.add(overhead - ds.lostBytes)
+	ds.lostBytes = overhead
 	if overrun && !ms.handover.begun.Load() {
-		trim(promised, 2*max(ms.cfg.Limits.Handover, ms.share(limits.HandoverMemory))+ms.handover.imported.Load(), (*detachedClient).bytesLocked)
+		trim(promised, 2*max(ms.cfg.Limits.Handover, ds.lostMemory.limit())+ms.handover.imported.Load(), (*detachedClient).bytesLocked)
 	}
 	return ended
 }
@@ -217,7 +222,7 @@ func (d *detachedClient) bytesLocked() (n int64) {
 // growthLocked returns the size of the messages that have arrived since the client has left.
 func (d *detachedClient) growthLocked() int64 { return max(d.bytesLocked()-d.leftBytes, 0) }
 
-// overheadLocked returns the memory of a lost client's objects, which no other limit counts.
+// overheadLocked returns the memory of a lost client's objects.
 func (d *detachedClient) overheadLocked() int64 {
 	n := limits.RelayedBytes
 	for dest := range d.temps {

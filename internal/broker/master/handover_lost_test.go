@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/policy"
@@ -196,7 +195,7 @@ func TestLostClientsShareABoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Limits.Budget, c.Limits.Memory = budget.New(128<<20), 1<<30 })
 		const size = 64 << 10
-		fit, sender := int(r.b.current().share(limits.HandoverMemory)/size), r.connect("")
+		fit, sender := int(r.b.current().detached.lostMemory.limit()/size), r.connect("")
 		for i := range 2 * fit {
 			a := r.connectAs(broker.ConnInfo{ID: fmt.Sprint("ID:", i), Resumes: true})
 			a.subscribe(pricesSpec)

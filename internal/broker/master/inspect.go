@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/quorate/quorate/internal/base/budget"
 )
 
 // This file lets the tests of package edge and the simulation inspect the master's end of a relay stream.
@@ -21,7 +23,7 @@ func (b *Broker) CheckEmpty() error {
 			return fmt.Errorf("the master has the connection %s", c.ID())
 		}
 	}
-	if n := ms.openTxs.bytes.Load(); n != 0 {
+	if n := ms.cfg.Limits.Budget.Used(budget.Transactions) - ms.branches.memory.account.Held(); n != 0 {
 		return fmt.Errorf("the open transactions have %d bytes", n)
 	}
 	return nil

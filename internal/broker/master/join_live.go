@@ -181,7 +181,7 @@ func (s *subscription) hasJoined(t *topic) bool {
 // setTopics replaces the list of joined topics. The registry's lock is held.
 func (s *subscription) setTopics(topics []*topic) {
 	if s.pool != nil && !s.conn.standsIn() { // see overheadLocked
-		s.conn.master.registry.resources.matches.Add(int64(len(topics) - len(s.topics)))
+		s.conn.master.registry.resources.addMatches(int64(len(topics) - len(s.topics)))
 	}
 	s.topics = topics
 }

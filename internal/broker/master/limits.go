@@ -20,7 +20,7 @@ type Limits struct {
 	Store       int64         // bytes of the persistent store on disk; default unlimited
 	Temp        int64         // bytes of spilled non-persistent messages on disk; default unlimited
 	SendTimeout time.Duration // how long a limit may block a sender; default: see sendTimeout; negative: fail at once
-	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together are limited to four times this value, capped at the larger of 128 MiB and this value
+	Transaction int64         // bytes of one transaction; default 128 MiB
 	MessageSize int           // bytes of one message's body; default Budget.LargestMessage
 
 	InflatedSize int // bytes of a compressed body after inflation; default Budget.LargestMessage
@@ -29,7 +29,7 @@ type Limits struct {
 	Reconnect time.Duration // how long the detached objects of a client wait for it; default 60 s
 
 	Quotas *limits.Quotas // limits on the objects that clients create
-	Budget *budget.Budget // memory for large messages, which a master shares with the edge of its node
+	Budget *budget.Budget // the memory for clients, which a master shares with the edge of its node
 }
 
 func (l Limits) withDefaults() Limits {
@@ -62,7 +62,7 @@ func (l Limits) withDefaults() Limits {
 // share returns the bytes of a share of this node's memory.
 func (ms *master) share(s limits.Share) int64 { return ms.cfg.Limits.Budget.Of(s) }
 
-// Budget returns the node's memory for receiving, browsing and converting large messages.
+// Budget returns the node's memory for its clients.
 func (b *Broker) Budget() *budget.Budget { return b.cfg.Limits.Budget }
 
 // A resource is a kind of object that clients create, and whose number is limited.
@@ -81,10 +81,10 @@ const (
 type charge struct {
 	user   string // limits.UserKey; empty: no user's limit applies
 	weight int32  // counts toward the broker's limit for this kind of resource
-	bytes  int32  // counts toward limits.Quotas.ObjectBytes
+	bytes  int32  // counts toward the budget
 	kind   resource
 
-	mayUseReserve bool // see limits.ReserveDivisor
+	endpoint bool // a producer, or a consumer of a single destination
 }
 
 // chargeFor returns the charge of an object from the bytes of the object itself, its names and its compiled selectors.
@@ -122,28 +122,25 @@ type resources struct {
 	quotas limits.Quotas
 	limit  [resourceKinds]resourceLimit
 
+	// Stored objects outlive their clients, so the connections and endpoints that use them have accounts of their own.
+	connections, endpoints, objects *sharedAccount
+
 	// matches counts the destinations to which subscriptions with wildcards or commas are attached.
 	// A topic counts as 1, and a queue as limits.TopicsPerMatch.
 	matches atomic.Int64
 
 	subscriptionNotes atomic.Int64 // see SubscriptionNote
-	sessionBytes      atomic.Int64 // memory of all notes
 	groupBytes        atomic.Int64 // memory of all message groups
 	groupQueues       atomic.Int64 // queues that have message groups
-	retained          atomic.Int64 // retained messages
-	retainedNames     atomic.Int64 // bytes of the names of their topics
-	bytes             atomic.Int64 // sum of all charges, less those of connections within Quotas.ConnectionBytes
 
 	mu   sync.Mutex // also guards userLimit.used, and each charge after it was taken
 	used [resourceKinds]int
 
-	connectionBytes int64 // sum of the charges of connections; guarded by mu
-	reserveBytes    int64 // sum of the charges with mayUseReserve; guarded by mu
-
 	reserved map[*localConn]int // see ConnStoredSession.ReserveSubscriptions; guarded by mu
 }
 
-func (rs *resources) init(configured *limits.Quotas) {
+func (rs *resources) init(configured *limits.Quotas, m *termMemory) {
+	rs.connections, rs.endpoints, rs.objects = m.open(budget.Objects, neededPart), m.open(budget.Objects, neededPart), m.open(budget.Objects, neededPart)
 	if configured != nil {
 		rs.quotas = *configured
 	}
@@ -215,27 +212,20 @@ func (rs *resources) checkLocked(op string, c charge) error {
 	if l.max > 0 && c.weight > 0 && rs.used[c.kind]+int(c.weight) > l.max {
 		return broker.Errorf(broker.KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.max, l.noun, l.key)
 	}
-	if c.kind == resConnection && rs.connectionBytes+int64(c.bytes) <= rs.quotas.ConnectionBytes {
+	if c.bytes == 0 {
 		return nil
 	}
-	if c.bytes == 0 || c.mayUseReserve && rs.reserveBytes+int64(c.bytes) <= rs.quotas.ObjectBytes/limits.ReserveDivisor {
-		return nil
-	}
-	return rs.checkMemory(op, int(c.bytes))
+	return rs.accountOf(c).check(op, int(c.bytes))
 }
 
-// memory returns the estimated bytes of all objects.
-func (rs *resources) memory() int64 {
-	return rs.bytes.Load() + rs.matches.Load()*(limits.MatchBytes/limits.TopicsPerMatch) + rs.sessionBytes.Load() +
-		rs.retained.Load()*limits.RetainedBytes + rs.retainedNames.Load() + rs.groupBytes.Load()
-}
-
-// checkMemory returns an error if a new object of the given size would exceed the memory limit.
-func (rs *resources) checkMemory(op string, bytes int) error {
-	if maximum := rs.quotas.ObjectBytes; rs.memory()+int64(bytes) > maximum {
-		return broker.Errorf(broker.KindResourceLimit, op, "connections, destinations, subscriptions, producers, sessions, retained messages and message groups have together reached the limit of %d MiB of memory (broker.memory)", maximum>>20)
+func (rs *resources) accountOf(c charge) *sharedAccount {
+	switch {
+	case c.kind == resConnection:
+		return rs.connections
+	case c.endpoint:
+		return rs.endpoints
 	}
-	return nil
+	return rs.objects
 }
 
 // force counts an object that must not be refused.
@@ -268,16 +258,7 @@ func (rs *resources) assign(c *charge, user string) {
 // addLocked adds n objects with a charge. n is negative to remove them.
 func (rs *resources) addLocked(c charge, n int) {
 	rs.used[c.kind] += n * int(c.weight)
-	if bytes := int64(n) * int64(c.bytes); c.kind == resConnection {
-		own := rs.quotas.ConnectionBytes
-		rs.bytes.Add(max(rs.connectionBytes+bytes, own) - max(rs.connectionBytes, own))
-		rs.connectionBytes += bytes
-	} else {
-		rs.bytes.Add(bytes)
-	}
-	if c.mayUseReserve {
-		rs.reserveBytes += int64(n) * int64(c.bytes)
-	}
+	rs.accountOf(c).add(int64(n) * int64(c.bytes))
 	if u := rs.limit[c.kind].user; u != nil && c.user != "" {
 		addCount(u.used, c.user, n)
 		if c.kind == resConsumer {
@@ -290,6 +271,12 @@ func addCount(counts map[string]int, user string, n int) {
 	if counts[user] += n; counts[user] == 0 {
 		delete(counts, user)
 	}
+}
+
+// addMatches adds n, which may be negative, to matches.
+func (rs *resources) addMatches(n int64) {
+	rs.matches.Add(n)
+	rs.objects.add(n * (limits.MatchBytes / limits.TopicsPerMatch))
 }
 
 // checkMatches returns an error if subscriptions with wildcards or commas have together reached the

@@ -1,7 +1,6 @@
 package master
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -41,7 +40,7 @@ func (c *localConn) MayProduce(to message.Destination) error {
 
 func producerCharge(id string, to message.Destination) charge {
 	c := chargeFor(resProducer, "", limits.ProducerBytes, len(id)+len(to.Name), 0)
-	c.mayUseReserve = true
+	c.endpoint = true
 	return c
 }
 
@@ -89,7 +88,7 @@ func (c *localConn) chargeConsumer(spec *broker.Spec, all []message.Destination,
 			return charge{}, err
 		}
 	} else {
-		want.mayUseReserve = true
+		want.endpoint = true
 	}
 	return rs.take(op, want)
 }
@@ -105,7 +104,7 @@ func (c *localConn) hasDurable(name string) bool {
 // subscription with several destinations.
 func (l *source) countMatch(n int64) {
 	if l.sub.pool != nil && !l.box.isTopicSubscriber() {
-		l.sub.conn.master.registry.resources.matches.Add(n * limits.TopicsPerMatch)
+		l.sub.conn.master.registry.resources.addMatches(n * limits.TopicsPerMatch)
 	}
 }
 
@@ -140,7 +139,7 @@ const (
 
 // countNote counts a note that was added (n is 1) or removed (n is -1).
 func (rs *resources) countNote(name string, n int64) {
-	rs.sessionBytes.Add(n * int64(noteOverhead+len(name)))
+	rs.objects.add(n * int64(noteOverhead+len(name)))
 	if strings.HasPrefix(name, SubscriptionNote) {
 		rs.subscriptionNotes.Add(n)
 	}
@@ -148,30 +147,21 @@ func (rs *resources) countNote(name string, n int64) {
 
 // countOwner counts an owner that got its first note (n is 1) or lost its last note (n is -1).
 func (rs *resources) countOwner(owner string, n int64) {
-	rs.sessionBytes.Add(n * int64(ownerOverhead+len(owner)))
-}
-
-func (rs *resources) checkSessionBytes(op string, adding int) error {
-	if maximum := rs.quotas.SessionBytes; rs.sessionBytes.Load()+int64(adding) >= int64(maximum) {
-		return broker.Errorf(broker.KindResourceLimit, op, "stored sessions have reached the limit of %d bytes, which grows with broker.memory", maximum)
-	}
-	return nil
+	rs.objects.add(n * int64(ownerOverhead+len(owner)))
 }
 
 // checkExchange returns an error if a persistent session with the given number of notes must not
 // begin another QoS 2 exchange. A session with fewer than limits.SessionRecords notes can always
-// publish, even if other sessions have used up the memory limit for sessions.
+// publish, even if other objects have used up the memory.
 func (rs *resources) checkExchange(notes int) error {
 	if notes < limits.SessionRecords {
 		return nil
 	}
-	return rs.checkSessionBytes("send", 0)
+	return rs.objects.check("send", noteOverhead)
 }
 
 func (c *localConn) MayStoreSession() error {
-	const op = "store session"
-	rs := &c.master.registry.resources
-	return cmp.Or(rs.checkSessionBytes(op, 0), rs.checkMemory(op, ownerOverhead+noteOverhead))
+	return c.master.registry.resources.objects.check("store session", ownerOverhead+noteOverhead)
 }
 
 func (c *localConn) MayStoreSubscription() error {

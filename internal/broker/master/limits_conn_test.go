@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
@@ -126,32 +127,6 @@ func TestReplyToStatisticsNameNeedsAdminPermission(t *testing.T) {
 	wantSecurity(t, o.browseScheduled("replies", queueNamed(broker.BrokerStatistics)))
 }
 
-// After an upgrade, or after broker.memory was lowered, the stored queues alone may exceed the
-// memory limit. Clients can still use these queues.
-func TestStoredQueuesAreUsableAtTheMemoryLimit(t *testing.T) {
-	const reserve = limits.ProducerBytes + limits.ConsumerBytes*5/2
-	const queues = reserve * limits.ReserveDivisor / limits.QueueBytes
-	quotas := &limits.Quotas{}
-	r := newRig(t, func(c *Config) { c.Limits.Quotas = quotas })
-	a := r.connect("a")
-	for i := range queues {
-		a.sends(queueNamed(fmt.Sprint("q", i)), 1, 1)
-	}
-	quotas.ObjectBytes = queues * limits.QueueBytes
-	r.failover()
-	a, q := r.connect("a"), queueNamed("q0")
-	wantLimit(t, a.trySend(persistent(queueNamed("new"), "1"), nil), "broker.memory")
-	wantLimit(t, a.trySubscribe(broker.Spec{Destination: queueNamed(">")}), "broker.memory")
-	r.must(a.c.MayProduce(q))
-	a.c.AddProducer("p", q)
-	first := a.subscribe(broker.Spec{Destination: q, Prefetch: 1})
-	a.expect("1")
-	a.subscribe(broker.Spec{Destination: q})
-	wantLimit(t, a.trySubscribe(broker.Spec{Destination: q}), "broker.memory") // the reserve is used up
-	first.Close(nil)
-	a.subscribe(broker.Spec{Destination: q})
-}
-
 // Once proposed to the log, a queue is created even if its client disconnects. The queue therefore
 // counts toward the user's quota.
 func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
@@ -179,9 +154,9 @@ func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
 
 // Each advisory topic that a client invents is attached to all its wildcard subscriptions.
 func TestInventedAdvisoryTopicsAreLimited(t *testing.T) {
-	for key, quotas := range map[string]limits.Quotas{"maxWildcardMatches": {WildcardMatches: 10}, "broker.memory": {ObjectBytes: 64 << 10}} {
+	for key, quotas := range map[string]limits.Quotas{"maxWildcardMatches": {WildcardMatches: 10}, "broker.memory": {}} {
 		t.Run(key, func(t *testing.T) {
-			r, _ := limitedRig(t, quotas)
+			r := newRig(t, func(c *Config) { c.Limits.Quotas, c.Limits.Budget = &quotas, budget.New(256<<10) })
 			a := r.connect("a")
 			for range 10 {
 				a.subscribe(broker.Spec{Destination: topicNamed("ActiveMQ.Advisory.x.>"), Selector: "1 = 2"})

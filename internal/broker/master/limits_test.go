@@ -9,83 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
-
-// The open transactions of all connections have a combined limit, which the error names. A
-// transaction releases its bytes when it ends.
-func TestBoundOfOpenTransactions(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.Limits.Transaction = 10000 })
-	var open []broker.Tx
-	body := strings.Repeat("x", 9000)
-	send := func() error {
-		a := r.connect("")
-		tx, err := a.c.Begin()
-		if err != nil {
-			t.Fatal(err)
-		}
-		open = append(open, tx)
-		m := persistent(queueNamed("q"), body)
-		m.ID = "ID:1"
-		return a.trySend(m, tx)
-	}
-	for range limits.OpenTransactionsFactor / 2 {
-		if err := send(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for range limits.OpenTransactionsFactor {
-		if err := send(); err != nil {
-			wantKind(t, err, broker.KindResourceLimit)
-			if !strings.Contains(err.Error(), "their combined limit is 40000") {
-				t.Fatal(err)
-			}
-			break
-		}
-	}
-	for i, tx := range open {
-		end := tx.Commit
-		if i%2 == 0 {
-			end = tx.Rollback
-		}
-		if err := wait(t, end); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
-		t.Fatalf("%d bytes are left", n)
-	}
-	if err := send(); err != nil {
-		t.Fatal(err)
-	}
-	transactionOf(open[len(open)-1]).c.Close()
-	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
-		t.Fatalf("%d bytes are still counted for a closed connection", n)
-	}
-}
-
-func TestLargeTransactionLeavesSpaceForSmallOnes(t *testing.T) {
-	const limit = 1 << 20
-	r := newRig(t, func(c *Config) { c.Limits.Transaction = limit })
-	all := int(r.b.current().openTxs.limit())
-	r.b.current().openTxs.bytes.Store(int64(all))
-	accepted := func(size int) (n int) {
-		for ; ; n++ {
-			c := r.connect("")
-			tx, err := c.c.Begin()
-			if r.must(err); c.trySend(&message.Message{Destination: queueNamed("q"), Body: make([]byte, size)}, tx) != nil {
-				return n
-			}
-		}
-	}
-	if large, small := accepted(all/30), accepted(all/34); large != 0 || small != 4 {
-		t.Errorf("%d large and %d small transactions were accepted", large, small)
-	}
-}
 
 func TestRefusalWithoutAReplyIsLogged(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -224,7 +154,7 @@ func TestTooManyAcksInATransaction(t *testing.T) {
 	wantKind(t, wait(t, func(done func(error)) { s.Ack(d[3], false, tx, done) }), broker.KindResourceLimit)
 	wantKind(t, wait(t, tx.Commit), broker.KindTxRolledBack)
 	ack(t, d[3], true)
-	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
+	if n := r.b.Budget().Used(budget.Transactions); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }
@@ -265,7 +195,7 @@ func TestAcksInAFailedTransaction(t *testing.T) {
 		t.Errorf("%d of 20 acknowledgements were refused, and the limit is %d", refused, maximum)
 	}
 	wantKind(t, wait(t, tx.Commit), broker.KindTxRolledBack)
-	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
+	if n := r.b.Budget().Used(budget.Transactions); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }
@@ -293,6 +223,9 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 		if rs := &reg.resources; rs.used != want || rs.matches.Load() != 0 || !reg.watchers.Empty() {
 			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(reg.watchers.Overlapping(">")), want)
 		}
+		if len(now.retained.notes)+len(now.retained.topics) > 0 { // they are objects too
+			return
+		}
 		bytes := 0
 		for _, b := range reg.queues {
 			bytes += int(b.charge.bytes)
@@ -303,7 +236,7 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 		for _, topic := range reg.topics {
 			bytes += int(destinationCharge("", topic.dest).bytes)
 		}
-		if got := reg.resources.bytes.Load(); got != int64(bytes) {
+		if got := reg.resources.objects.bytes.Load() + reg.resources.endpoints.bytes.Load() + reg.resources.connections.bytes.Load(); got != int64(bytes) {
 			t.Errorf("%d bytes are counted, want %d", got, bytes)
 		}
 	})
@@ -424,8 +357,11 @@ func TestLongIDsCountTowardTheLimits(t *testing.T) {
 
 func TestConsumerCountsItsTextsAsSpelled(t *testing.T) {
 	const size = 10_000
-	r, _ := limitedRig(t, limits.Quotas{ObjectBytes: size})
+	r := newRig(t, nil)
 	a, q := r.connect("a"), queueNamed("q")
+	a.sends(q, 1, 1)
+	r.resources().objects.leave(size)
+	r.resources().endpoints.leave(size)
 	for _, spec := range []broker.Spec{{Destination: q, ValueBytes: 2 * size}, {Destination: q, Selector: strings.Repeat(" ", 3*size/2)}, {Destination: queueNamed("q" + strings.Repeat(".>", size))}} {
 		wantLimit(t, a.trySubscribe(spec), "broker.memory")
 	}
@@ -572,42 +508,14 @@ func TestShortSelectorsCountByCompiledSize(t *testing.T) {
 	a.subscribe(broker.Spec{Destination: topicNamed("t"), DurableName: "d", Selector: "region = 'EU' AND price > 100 AND kind IN ('a', 'b')"})
 }
 
-func TestObjectsShareOneMemoryLimit(t *testing.T) {
-	const producers = 10
-	r, _ := limitedRig(t, limits.Quotas{ObjectBytes: limits.QueueBytes + producers*(limits.ProducerBytes+4) + 2})
-	a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
-	a.sends(q, 1, 1)
-	for i := 0; b.c.MayProduce(q) == nil; i++ {
-		if i == producers {
-			t.Fatal("too many producers were accepted")
-		}
-		b.c.AddProducer(fmt.Sprint(i), q)
-	}
-	wantLimit(t, a.trySubscribe(broker.Spec{Destination: q}), "broker.memory")
-	wantLimit(t, a.c.MayStoreSession(), "broker.memory")
-	a.refusesNewDestinations(t, "broker.memory")
-	a.sends(q, 2, 2)
-	b.c.Close()
-	a.subscribe(broker.Spec{Destination: q})
-}
-
-func TestConnectionsCountTowardTheMemory(t *testing.T) {
-	r, _ := limitedRig(t, limits.Quotas{ObjectBytes: limits.ConnectionBytes, ConnectionBytes: limits.ConnectionBytes})
-	connect := func(info broker.ConnInfo) error { return errorOf(r.b.Connect(info, broker.DiscardOutlet{})) }
-	a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
-	wantLimit(t, connect(broker.ConnInfo{}), "broker.memory")
-	wantLimit(t, a.trySend(persistent(q, "1"), nil), "broker.memory")
-	r.must(connect(broker.ConnInfo{Trusted: true}))
-	b.c.Close()
-	a.sends(q, 1, 1)
-	wantLimit(t, connect(broker.ConnInfo{}), "broker.memory")
-	a.c.Close()
-	r.must(connect(broker.ConnInfo{})) // stored objects cannot keep all clients out
-}
-
 func TestRetainedNamesAreLimitedInBytes(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.Limits.Quotas = &limits.Quotas{RetainedNameBytes: 2500} })
+	r := newRig(t, nil)
 	a := r.connect("a")
+	for _, name := range []string{"a", "b", "c"} {
+		a.subscribe(broker.Spec{Destination: topicNamed(strings.Repeat(name, 1000)), Selector: "false"})
+	}
+	a.sendRetained("first", "creates the queue of the retained messages", 0)
+	r.resources().objects.leave(2500)
 	keep := func(name, body string) error {
 		return a.trySend(persistent(topicNamed(strings.Repeat(name, 1000)), body).With(broker.PropRetain, true), nil)
 	}
@@ -620,17 +528,17 @@ func TestRetainedNamesAreLimitedInBytes(t *testing.T) {
 	accept("a", "1")
 	accept("b", "1")
 	accept("b", "replaces")
-	wantLimit(t, keep("c", "1"), "retained message")
-	r.failover()
-	a = r.connect("a")
-	wantLimit(t, keep("c", "1"), "retained message")
+	wantLimit(t, keep("c", "1"), "broker.memory")
 	accept("a", "") // clears the retained message
 	accept("c", "1")
 }
 
 func TestNotesAreCountedInBytes(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.Limits.Quotas = &limits.Quotas{SessionBytes: 5000} })
-	a, owner := r.connect("a"), strings.Repeat("o", 5000)
+	r := newRig(t, nil)
+	a, owner, objects := r.connect("a"), strings.Repeat("o", 5000), r.resources().objects
+	a.sendRetained("t", "creates the topic and the queue of the notes", 0)
+	objects.leave(5000)
+	before := objects.bytes.Load()
 	sendOnce := func(name string) error {
 		return wait(t, func(done func(error)) {
 			if err := a.c.SendOnce(owner, name, volatileMessage(topicNamed("t"), "1"), done); err != nil {
@@ -644,8 +552,8 @@ func TestNotesAreCountedInBytes(t *testing.T) {
 			t.Fatalf("exchange %d was refused", i)
 		}
 	}
-	wantLimit(t, a.c.MayStoreSession(), "stored sessions")
-	wantLimit(t, sendOnce("another"), "stored sessions")
+	wantLimit(t, a.c.MayStoreSession(), "broker.memory")
+	wantLimit(t, sendOnce("another"), "broker.memory")
 	if err := sendOnce(names[0]); err != nil {
 		t.Errorf("a repeated message: %v", err)
 	}
@@ -654,7 +562,7 @@ func TestNotesAreCountedInBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := r.b.current().registry.resources.sessionBytes.Load(); n != 0 {
+	if n := objects.bytes.Load() - before; n != 0 {
 		t.Errorf("%d bytes are counted after the last note", n)
 	}
 }

@@ -356,7 +356,7 @@ func (b *mailbox) limitGroups() {
 		return
 	}
 	b.countGroups(m.GroupBytes())
-	m.EvictGroups(int(rs.groupBytes.Load()-rs.quotas.ObjectBytes/usualGroupsDivisor), usualGroups)
+	m.EvictGroups(int(rs.groupBytes.Load()-rs.objects.capacity()/usualGroupsDivisor), usualGroups)
 	b.countGroups(m.GroupBytes())
 	m.EvictGroups(b.excessGroupBytes(), fewestGroups)
 }
@@ -365,7 +365,7 @@ func (b *mailbox) limitGroups() {
 // their equal part of it. The shard calls it.
 func (b *mailbox) excessGroupBytes() int {
 	rs := &b.shard.master.registry.resources
-	share := rs.quotas.ObjectBytes / fewestGroupsDivisor
+	share := rs.objects.capacity() / fewestGroupsDivisor
 	return int(min(rs.groupBytes.Load()-share, int64(b.groupBytes)-share/max(rs.groupQueues.Load(), 1)))
 }
 
@@ -374,6 +374,7 @@ func (b *mailbox) countGroups(bytes int) {
 	if bytes != b.groupBytes {
 		rs := &b.shard.master.registry.resources
 		rs.groupBytes.Add(int64(bytes - b.groupBytes))
+		rs.objects.add(int64(bytes - b.groupBytes))
 		rs.groupQueues.Add(int64(min(bytes, 1) - min(b.groupBytes, 1)))
 		b.groupBytes = bytes
 	}

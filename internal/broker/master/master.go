@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -36,7 +35,8 @@ type master struct {
 	sessions    sessions
 	router      router
 	admission   admission
-	unwritten   queue.ByteTotal // the deliveries that wait for the sockets of all connections
+	memory      termMemory
+	deliveries  *queue.Deliveries
 	arrivals    arrivals
 	usage       usage
 	advisor     advisor
@@ -46,7 +46,6 @@ type master struct {
 	separators  pathSeparators
 	upgrade     formatUpgrade
 	marks       deliveryMarks
-	openTxs     openTransactions
 	unlogged    atomic.Int64 // see maxUnlogged
 	branches    branches     // XA branches
 	importing   atomic.Bool  // see restoreWithNotes
@@ -81,6 +80,7 @@ type master struct {
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
 	ms := &master{broker: b, cfg: cfg, host: b.host, separators: pathSeparators(cfg.Virtual.PathSeparators), began: time.Now()}
+	ms.memory.budget, ms.deliveries = cfg.Limits.Budget, queue.NewDeliveries(cfg.Limits.Budget)
 	ms.noted.last.Store(cfg.History.Noted())
 	ms.durables.master, ms.sessions.master = ms, ms
 	ms.registry.master, ms.upgrade.master, ms.temps.master, ms.collector.master = ms, ms, ms, ms
@@ -104,7 +104,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	ms.conns.init(ms)
 	ms.deferred.master, ms.handover.master, ms.relays.master = ms, ms, ms
-	ms.router.master, ms.duplicates.master, ms.identities.master, ms.openTxs.master = ms, ms, ms, ms
+	ms.router.master, ms.duplicates.master, ms.identities.master = ms, ms, ms
 	ms.branches.init(ms)
 	ms.admission.limit = cfg.Limits.InFlight
 	ms.trace.init(ms)
@@ -119,7 +119,6 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		ms.shards = append(ms.shards, s)
 	}
 	assignPools(ms.shards, cfg.Limits.Memory)
-	ms.unwritten.Limit = ms.share(limits.UnwrittenMemory)
 	ms.retained.init(ms)
 	ms.detached.init(ms)
 	ms.wills.init(ms)
@@ -184,6 +183,7 @@ func (ms *master) stop(err error) {
 	ms.abort(err)
 	ms.relays.served.Wait()
 	ms.wg.Wait()
+	ms.memory.close()
 	ms.accounts.log.Close()
 	if ms.cfg.Spill != nil {
 		if err := ms.cfg.Spill.Clear(); err != nil { // the spilled messages are lost with the term

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/relaywire"
@@ -409,7 +408,7 @@ func (s *relaySub) suspend(bytes int64) {
 		s.overflow, s.suspended = s.overflow-overflow, s.suspended-suspended
 		room.Empty(overflow)
 		room.Release(suspended)
-	case room.Suspend(bytes, s.sub.conn.master.share(limits.DeliveryMemory)):
+	case room.Suspend(bytes):
 		s.suspended += bytes
 	default:
 		s.overflow += bytes

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/ordered"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/trace"
@@ -16,16 +16,13 @@ import (
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
-const (
-	jobKeyBytes     = 24 // a jobKey with its part of the unused space in the list
-	jobIndexDivisor = 8  // the index takes at most this part of the memory for objects
-)
+const jobKeyBytes = 24 // a jobKey with its part of the unused space in the list
 
 // A jobIndex finds jobs by the JMSMessageID of their message. It is only in memory, and may name jobs that have ended.
 // It lacks the jobs of earlier masters, and those for which it had no space, until a search has read all jobs.
 type jobIndex struct {
-	seed  maphash.Seed
-	limit int
+	seed   maphash.Seed
+	memory *sharedAccount
 
 	mu     sync.Mutex
 	keys   ordered.List[jobKey]
@@ -43,7 +40,7 @@ func (k jobKey) Compare(o jobKey) int {
 }
 
 func (x *jobIndex) init(ms *master) {
-	x.seed, x.limit = maphash.MakeSeed(), int(ms.share(limits.ObjectMemory)/jobIndexDivisor/jobKeyBytes)
+	x.seed, x.memory = maphash.MakeSeed(), ms.memory.open(budget.Objects, optionalPart)
 	x.gaps = min(ms.cfg.Store.Usage().Jobs, 1)
 }
 
@@ -55,9 +52,12 @@ func (x *jobIndex) key(m *message.Message, job store.JobID) jobKey {
 func (x *jobIndex) add(k jobKey) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.keys.Len() < x.limit {
+	switch _, known := x.keys.Find(k); {
+	case known:
+	case x.memory.fits(jobKeyBytes):
 		x.keys.Add(k)
-	} else if _, known := x.keys.Find(k); !known {
+		x.memory.add(jobKeyBytes)
+	default:
 		x.gaps++
 	}
 }
@@ -65,7 +65,9 @@ func (x *jobIndex) add(k jobKey) {
 func (x *jobIndex) remove(k jobKey) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	before := x.keys.Len()
 	x.keys.Delete(k)
+	x.memory.add(int64(x.keys.Len()-before) * jobKeyBytes)
 }
 
 // addStored is add for a job of the store, and removeStored is remove. No search finds a job with a damaged header.

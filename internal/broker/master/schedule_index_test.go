@@ -46,8 +46,9 @@ func TestCancelReadsOnlyItsJob(t *testing.T) {
 
 func TestCancelFindsJobsBeyondTheIndex(t *testing.T) {
 	r := newRig(t, nil)
-	r.b.current().scheduler.index.limit = 1
 	c := r.connect("")
+	c.sends(queueNamed("t.q"), 1, 1)
+	r.b.current().scheduler.index.memory.leave(jobKeyBytes)
 	for _, id := range []string{"a", "b", "c"} {
 		c.send(scheduledAs(id, message.Property{Name: propPeriod, Value: "1000"}), nil)
 	}

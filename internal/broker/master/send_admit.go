@@ -77,11 +77,11 @@ func (s *outgoing) copyBytes() int64 {
 // limit is the memory for the subscriptions themselves, so an ordinary message can reach all of them.
 func (u *usage) checkCopies(op string, bytes int64) error {
 	ms := u.master
-	if bytes <= ms.cfg.Limits.Transaction || bytes <= ms.registry.resources.quotas.ObjectBytes {
+	if bytes <= ms.cfg.Limits.Transaction || bytes <= ms.registry.resources.objects.capacity() {
 		return nil
 	}
 	return broker.Errorf(broker.KindResourceLimit, op, "the headers of the copies for all queues and subscriptions would take at least %d bytes, and the limit is %d: "+
-		"use fewer properties or smaller transactions, or raise broker.memory", bytes, max(ms.cfg.Limits.Transaction, ms.registry.resources.quotas.ObjectBytes))
+		"use fewer properties or smaller transactions, or raise broker.memory", bytes, max(ms.cfg.Limits.Transaction, ms.registry.resources.objects.capacity()))
 }
 
 // enterTargets makes the targets of a request final, and reserves a.inFlight and the space in its queues. It starts again

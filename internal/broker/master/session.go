@@ -263,7 +263,7 @@ func (b *sessionBatch) admit(t *session.Target, spec *broker.Spec, all []message
 	c, rs := b.c, &b.c.master.registry.resources
 	err := c.mayConsume(all, b.consumers)
 	if t.Stored {
-		err = cmp.Or(err, c.MayStoreSession(), rs.checkSessionBytes("subscribe", b.bytes))
+		err = cmp.Or(err, rs.objects.check("subscribe", ownerOverhead+noteOverhead+b.bytes))
 	}
 	if t.Counted {
 		err = cmp.Or(err, rs.checkSubscriptionNotes(b.counted))

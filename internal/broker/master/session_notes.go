@@ -89,7 +89,7 @@ func (ret *retainedStore) claimed(owner, name string, made bool) {
 }
 
 // notesFor returns the notes of an owner, to which the caller then adds name. If the owner or the
-// name is new, notesFor counts its memory toward the session limit. mu is held.
+// name is new, notesFor counts its memory. mu is held.
 func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry {
 	own, rs := ret.notes[owner], &ret.master.registry.resources
 	if own == nil {

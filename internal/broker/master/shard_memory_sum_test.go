@@ -98,9 +98,7 @@ func TestClientsThatDoNotReadShareTheMemory(t *testing.T) {
 	const clients, depth, size = 20, 40, 32 << 10
 	for name, browse := range map[string]bool{"consumers": false, "browsers": true} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, nil)
-			total := &r.b.current().unwritten
-			total.Limit = broker.MaxUnwritten
+			r := newRig(t, func(c *Config) { c.Limits.Budget = budget.NewOfSize(limits.BaseMemory, 5*broker.MaxUnwritten) })
 			var stuck []*client
 			held := 0
 			for i := range clients {
@@ -147,7 +145,9 @@ func TestLargeDeliveriesTakeTurns(t *testing.T) {
 	persistent := func(d message.Destination, body string) *message.Message {
 		return &message.Message{ID: body[:5], Destination: d, Persistent: true, Body: []byte(body)}
 	}
-	smallPool := func(c *Config) { c.Limits.Budget, c.Limits.Memory = budget.New(8<<20), limits.MessageMemory.Base }
+	smallPool := func(c *Config) {
+		c.Limits.Budget, c.Limits.Memory = budget.NewOfSize(8<<20, 4<<20), limits.MessageMemory.Base
+	}
 	simulate(t, "different messages", func(t *testing.T) {
 		r := newRig(t, smallPool)
 		busy, stuck, patient := r.connectSocket(), r.connectSocket(), r.connectSocket()

@@ -385,36 +385,6 @@ func TestLostOffloadedMessagesAreCounted(t *testing.T) {
 	}
 }
 
-// With consumed advisories enabled, the broker keeps delivered messages in memory until they are
-// acknowledged. They soon use up the connection's byte budget, and deliveries to the consumer
-// pause.
-func TestUnacknowledgedDeliveriesPauseTheirConsumer(t *testing.T) {
-	r := newRig(t, func(c *Config) {
-		c.Limits.Memory = 1 << 30
-		c.Policies.Default = &policy.Entry{Policy: policyWith(func(p *policy.Policy) { p.Advise.Consumed = true })}
-	})
-	const allowed = (128<<20 + freeUnacked) >> 20
-	c, body := r.connect("c"), make([]byte, 1<<20)
-	c.subscribe(broker.Spec{Destination: queueNamed("q"), Prefetch: 1000})
-	for range allowed + 1 {
-		m := volatileMessage(queueNamed("q"), "")
-		m.Body = body
-		c.send(m, nil)
-	}
-	first := await(t, c.got)
-	for range allowed - 1 {
-		await(t, c.got)
-	}
-	c.nothing(r)
-	c.subscribe(broker.Spec{Destination: queueNamed("other")})
-	c.send(volatileMessage(queueNamed("other"), "not paused"), nil)
-	c.expect("not paused")
-	ack(t, first, false)
-	if d := await(t, c.got); d.Sub != first.Sub {
-		t.Errorf("the delivery is for %v", d.Destination)
-	}
-}
-
 func TestDequeueCountIncludesEveryExit(t *testing.T) {
 	r := newRig(t, nil)
 	c, q := r.connect("c"), queueNamed("q")

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
@@ -321,7 +320,7 @@ func (b *browser) deliverLarge(from request, e *queue.Entry, before queue.Place)
 	case opened := <-delivered:
 		h.Watch(func() { c.Fail(&broker.Error{Kind: broker.KindResourceLimit, Op: "browse", Err: budget.ErrStalled}) })
 		h.Expect(size)
-		b.awaitWritten(opened)
+		b.sub.awaitWritten(opened, browseBytes)
 	case <-c.Ctx.Done():
 	}
 }
@@ -345,22 +344,6 @@ func readAgain(q request, at queue.Place) ([]byte, error) {
 		return p.entries[0].Value.(*message.Message).Body, nil
 	case <-q.box.shard.master.ctx.Done():
 		return nil, broker.NotServing()
-	}
-}
-
-// awaitWritten waits until a large delivery has left the byte budgets of the connection and the
-// subscription. It polls them, because an edge reports only bytes. opened is the value of localConn.opened
-// before the delivery.
-func (b *browser) awaitWritten(opened uint64) {
-	c, poll := b.sub.conn, time.NewTicker(10*time.Millisecond)
-	defer poll.Stop()
-	inConnection := func() bool { return c.room.Used() > browseBytes && c.opened.Load() == opened }
-	for c.room != nil && (inConnection() || b.sub.room.Used() > browseBytes) {
-		select {
-		case <-poll.C:
-		case <-c.Ctx.Done():
-			return
-		}
 	}
 }
 

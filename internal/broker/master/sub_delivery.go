@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
@@ -94,7 +93,7 @@ func (d *delivery) Number() (queue, number uint64) {
 func (d *delivery) Written() {
 	n := d.size
 	d.size = 0
-	d.large.end()
+	defer d.large.end()
 	switch {
 	case n == 0:
 	case d.suspended:
@@ -178,9 +177,9 @@ func (s *subscription) Prefetched() (queue, first, last uint64, err error) {
 const maxSuspended = 64 << 10
 
 func (d *delivery) Suspend() {
-	d.large.end() // the consumer may be waiting for another large message
 	if d.size != 0 && !d.suspended {
-		d.suspended = d.sub().room.Suspend(d.size, d.sub().conn.master.share(limits.DeliveryMemory))
+		d.large.suspend()
+		d.suspended = d.sub().room.Suspend(d.size)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
@@ -50,12 +50,12 @@ func isSelectorKey(key string) bool { return strings.HasPrefix(key, selectorPref
 // selectorCache tracks the selectors of the queues of selector-aware virtual topics.
 type selectorCache struct {
 	master *master
+	memory *sharedAccount
 	loaded chan struct{} // closed when the selectors of earlier masters are known
 
 	mu      sync.Mutex
 	queues  map[store.QueueID]*queueSelectors
 	deleted map[store.QueueID]struct{} // see queueDeleted
-	bytes   int
 }
 
 // queueSelectors are the selectors of one queue.
@@ -76,6 +76,7 @@ type knownSelector struct {
 
 func (c *selectorCache) init(ms *master) {
 	c.master, c.loaded, c.queues = ms, make(chan struct{}), map[store.QueueID]*queueSelectors{}
+	c.memory = ms.memory.open(budget.Objects, neededPart)
 }
 
 // run loads the stored selectors and ends each selectorGrace.
@@ -102,7 +103,7 @@ func (c *selectorCache) load() {
 			k.graceEnd = time.Now().Add(selectorGrace)
 		}
 		c.ofLocked(rec.queue).byText[text] = k
-		c.bytes += sel.Size()
+		c.memory.add(int64(sel.Size()))
 	}
 	for id, q := range c.queues {
 		if _, exists := c.master.cfg.Store.Queue(id); !exists {
@@ -155,7 +156,7 @@ func (c *selectorCache) updateLocked(q *queueSelectors) {
 		case k.consumers == 0:
 			value = ""
 			delete(q.byText, text)
-			c.bytes -= k.selector.Size()
+			c.memory.add(-int64(k.selector.Size()))
 		}
 		c.master.retained.state.set(q.queue, selectorPrefix+text, value)
 	}
@@ -226,19 +227,18 @@ func (c *selectorCache) consumerAdded(l *source) {
 			}
 		}
 	}
-	maxBytes := int(c.master.share(limits.SelectorMemory))
-	if q.byText[text] == nil && (len(q.byText) >= maxQueueSelectors || c.bytes+sel.Size() > maxBytes) {
+	if q.byText[text] == nil && (len(q.byText) >= maxQueueSelectors || !c.memory.fits(sel.Size())) {
 		text, sel = "", nil // the cache is full: match every message instead, because ignoring the selector would lose messages
 		if k := q.byText[""]; cache && (k == nil || !k.cached) {
 			c.master.cfg.Logger.Warn("The selector cache is full: the queue now receives every message of its virtual topic",
-				"queue", l.box.name, "selectors", len(q.byText), "limit", maxQueueSelectors, "bytes", c.bytes, "limitBytes", maxBytes)
+				"queue", l.box.name, "selectors", len(q.byText), "limit", maxQueueSelectors, "bytes", c.memory.bytes.Load(), "limitBytes", c.memory.limit())
 		}
 	}
 	k := q.byText[text]
 	if k == nil {
 		k = &knownSelector{selector: sel}
 		q.byText[text] = k
-		c.bytes += sel.Size()
+		c.memory.add(int64(sel.Size()))
 	}
 	k.consumers++
 	k.cached = k.cached || cache
@@ -307,7 +307,7 @@ func (c *selectorCache) prune() {
 func (c *selectorCache) dropLocked(queue store.QueueID) {
 	if q := c.queues[queue]; q != nil {
 		for _, k := range q.byText {
-			c.bytes -= k.selector.Size()
+			c.memory.add(-int64(k.selector.Size()))
 		}
 	}
 	delete(c.queues, queue)
@@ -347,7 +347,7 @@ func (c *selectorCache) move(from store.QueueID, to *mailbox) bool {
 		}
 		if q.byText[text] == nil {
 			q.byText[text] = &knownSelector{selector: sel}
-			c.bytes += sel.Size()
+			c.memory.add(int64(sel.Size()))
 		}
 		q.byText[text].cached = true
 	}

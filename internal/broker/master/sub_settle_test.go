@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
@@ -214,7 +215,7 @@ func TestFailedTransaction(t *testing.T) {
 	if n := r.depth(queueNamed("q")); n != 0 {
 		t.Errorf("%d messages were sent", n)
 	}
-	if n := r.b.current().openTxs.bytes.Load(); n != 0 {
+	if n := r.b.Budget().Used(budget.Transactions); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }

@@ -38,7 +38,7 @@ func (s *subscription) newSource(box *mailbox) *source {
 	if box.id != 0 && !s.conn.relaysMessages() {
 		l.consumer.OnTrial = &s.conn.search.onTrial
 	}
-	if _, streams := s.conn.Outlet.(broker.Streamer); streams && s.room != nil {
+	if _, streams := s.conn.Outlet.(broker.Streamer); s.room != nil && (streams || s.conn.relayed()) {
 		l.consumer.Admit = l.admitLarge
 	}
 	l.consumer.Pool = s.pool

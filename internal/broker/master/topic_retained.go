@@ -83,9 +83,7 @@ func (ret *retainedStore) count(e *retainedEntry, n int64) {
 	for _, name := range e.topics {
 		bytes += len(name)
 	}
-	rs := &ret.master.registry.resources
-	rs.retained.Add(n)
-	rs.retainedNames.Add(n * int64(bytes))
+	ret.master.registry.resources.objects.add(n * int64(limits.RetainedBytes+bytes))
 }
 
 func (ret *retainedStore) init(ms *master) {
@@ -549,12 +547,8 @@ func (ret *retainedStore) mayRetain(op string, topics []string) error {
 			added++
 		}
 	}
-	rs := &ret.master.registry.resources
-	switch maximum := rs.quotas.RetainedNameBytes; {
-	case len(ret.topics)+added > maxRetained:
+	if len(ret.topics)+added > maxRetained {
 		return broker.Errorf(broker.KindResourceLimit, op, "the broker has reached its limit of %d topics with a retained message", maxRetained)
-	case rs.retainedNames.Load()+int64(bytes) > int64(maximum):
-		return broker.Errorf(broker.KindResourceLimit, op, "the names of topics with a retained message have reached the limit of %d bytes, which grows with broker.memory", maximum)
 	}
-	return rs.checkMemory(op, limits.RetainedBytes+bytes)
+	return ret.master.registry.resources.objects.check(op, limits.RetainedBytes+bytes)
 }

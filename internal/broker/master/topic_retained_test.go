@@ -546,11 +546,13 @@ func TestMoreClearedTopicsThanABatchHolds(t *testing.T) {
 // Expired messages must not fill the limits, even if no client subscribes to their topics.
 func TestUnreadRetainedMessagesExpire(t *testing.T) {
 	simulate(t, "at the limit", func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Limits.Quotas = &limits.Quotas{RetainedNameBytes: 1500} })
+		r := newRig(t, nil)
 		c, now := r.connect(""), r.b.current().now()
 		expiring, next := strings.Repeat("a", 1000), strings.Repeat("b", 1000)
 		c.sendRetained(expiring, "1", now-1)
 		c.sendRetained("later", "2", now+time.Hour.Milliseconds())
+		c.subscribe(broker.Spec{Destination: topicNamed(next)})
+		r.resources().objects.leave(500)
 		<-time.After(retainedExpiryPeriod + time.Second)
 		c.sendRetained(next, "3", 0)
 		r.wantRetained(map[string]string{"later": "2", next: "3"})

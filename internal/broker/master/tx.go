@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/base/wording"
@@ -29,6 +28,8 @@ type transaction struct {
 	acks  []*ackSet
 	bytes int64 // size of sends
 	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
+
+	memory int64 // bytes taken from connection.txMemory
 
 	abandoned bool     // the connection that began the transaction has closed
 	onEnd     []func() // see afterEnd
@@ -97,7 +98,7 @@ func (t *transaction) send(s outgoing, extra int64, done func(error)) error {
 		t.c.submit(&op{name: "send", done: done})
 		return nil
 	}
-	if err := t.reserve("send", s.size+extra); err != nil {
+	if err := t.reserve("send", s.size+extra, s.size+extra); err != nil {
 		t.mu.Unlock()
 		return err
 	}
@@ -130,41 +131,26 @@ func (c *localConn) transactions() []*transaction {
 // ackBytes is the charge for one acknowledgement in an open transaction.
 const ackBytes = 512
 
-// openTransactions limits the memory of all transactions that have neither ended nor been prepared.
-type openTransactions struct {
-	master *master
-	bytes  atomic.Int64
-}
-
-func (o *openTransactions) limit() int64 {
-	return limits.OpenTransactions(o.master.cfg.Limits.Transaction, o.master.share(limits.TransactionMemory))
-}
-
-// Transactions of up to 1/smallTxDivisor of the limit may exceed it by 1/txReserveDivisor together.
-// Otherwise one large transaction would make all others fail.
-const smallTxDivisor, txReserveDivisor = 32, 8
-
-// reserve charges bytes to the limit for all open transactions. total is the resulting size of their transaction.
-func (o *openTransactions) reserve(op string, bytes, total int64) error {
-	one, limit := o.master.cfg.Limits.Transaction, o.limit()
-	if total <= limit/smallTxDivisor {
-		limit += limit / txReserveDivisor
-	}
-	if sum := o.bytes.Add(bytes); sum > limit {
-		o.bytes.Add(-bytes)
-		return broker.Errorf(broker.KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
-			sum, limit, one)
-	}
-	return nil
-}
-
-// reserve charges bytes to the limits for this transaction and for all open transactions. mu is
-// held.
-func (t *transaction) reserve(op string, bytes int64) error {
+// reserve lets the transaction grow by bytes, and takes memory from the account of its connection. mu is held.
+func (t *transaction) reserve(op string, bytes, memory int64) error {
 	if one := t.c.master.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
 		return broker.Errorf(broker.KindResourceLimit, op, "the transaction would have %d bytes, "+wording.TransactionLimit+" is %d (transactionLimit)", t.bytes+t.held+bytes, one)
 	}
-	return t.c.master.openTxs.reserve(op, bytes, t.bytes+t.held+bytes)
+	if memory > 0 && !t.c.takeForTransaction(memory) {
+		return broker.Errorf(broker.KindResourceLimit, op, "the open transactions of the connection would have %d bytes, and %s", t.c.txMemory.Held()+memory, t.c.txMemory.Shortage())
+	}
+	t.memory += memory
+	return nil
+}
+
+// takeForTransaction takes n bytes for an open transaction. Others can use up all that the budget offers to transactions,
+// so a connection with very little in its transactions goes on for as long as new clients can connect.
+func (c *connection) takeForTransaction(n int64) bool {
+	if c.txMemory.Held()+n <= limits.ConnectionBytes && !c.master.memory.overdrawn() {
+		c.txMemory.Force(n)
+		return true
+	}
+	return c.txMemory.Take(n)
 }
 
 // settle adds the acknowledgements of a to the transaction, and submits o. The shards have already
@@ -175,7 +161,7 @@ func (t *transaction) settle(o *op, a *ackSet) {
 	case t.ended:
 		o.err = broker.Errorf(broker.KindNotFound, o.name, "the transaction has already ended")
 	default: // even after Fail, because the acknowledgements take memory until the transaction ends
-		if o.err = t.reserve(o.name, bytes); o.err == nil {
+		if o.err = t.reserve(o.name, bytes, int64(len(a.outcome.Cause))); o.err == nil { // the deliveries are paid for already
 			t.held += bytes
 		}
 	}
@@ -198,20 +184,20 @@ func (t *transaction) Fail(err error) {
 	}
 	t.err = err
 	bytes := t.bytes
-	t.sends, t.bytes = nil, 0
+	t.sends, t.bytes, t.memory = nil, 0, t.memory-bytes
 	t.mu.Unlock()
-	t.c.master.openTxs.bytes.Add(-bytes)
+	t.c.txMemory.Give(bytes)
 }
 
 // A txWork holds the sends and acknowledgements of a transaction that has ended or is prepared.
 type txWork struct {
 	unlogged int64 // memory of a prepared branch that countPrepared cannot see
 
-	sends []outgoing
-	acks  []*ackSet
-	bytes int64 // size of sends
-	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
-	err   error // set by Fail
+	sends  []outgoing
+	acks   []*ackSet
+	bytes  int64 // size of sends
+	memory int64 // see transaction.memory
+	err    error // set by Fail
 
 	admitted // set by admit
 
@@ -227,7 +213,7 @@ func (t *transaction) take() (g txWork, ok bool) {
 		return g, false
 	}
 	t.ended = true
-	g = txWork{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
+	g = txWork{sends: t.sends, acks: t.acks, bytes: t.bytes, memory: t.memory, err: t.err}
 	for _, fn := range t.onEnd {
 		fn()
 	}
@@ -272,7 +258,7 @@ func (t *transaction) Commit(done func(error)) {
 	}
 	disown(c, &c.mu.txs, t)
 	t.forgetBranch()
-	defer c.master.openTxs.bytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
+	defer c.txMemory.Give(g.memory) // after admission, the bytes count as in flight
 	var rejected rejections
 	err := g.err
 	if err != nil {
@@ -430,7 +416,7 @@ func (t *transaction) applyCommit(g *txWork, res store.Result) (missed error) {
 
 func (t *transaction) Rollback(done func(error)) {
 	g, ok := t.take()
-	t.c.master.openTxs.bytes.Add(-g.bytes - g.held)
+	t.c.txMemory.Give(g.memory)
 	if !ok {
 		t.c.submit(failedOp("rollback", done, broker.Errorf(broker.KindNotFound, "rollback", "the transaction has already ended")))
 		return
@@ -459,7 +445,7 @@ func (t *transaction) abandon() {
 		}
 		t.forgetBranch()
 	}
-	t.c.master.openTxs.bytes.Add(-g.bytes - g.held)
+	t.c.txMemory.Give(g.memory)
 	for _, a := range g.acks {
 		if a.source.sub.conn.is(t.c) {
 			a.giveBack()

@@ -149,7 +149,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	}
 	disown(tx.c, &tx.c.mu.txs, tx)
 	ms.branches.set(b, nil, nil)
-	defer ms.openTxs.bytes.Add(-g.bytes - g.held)
+	defer tx.c.txMemory.Give(g.memory)
 	if g.err == nil && len(g.sends)+len(g.acks) == 0 {
 		end(true, nil)
 		return
@@ -193,8 +193,8 @@ func (t *transaction) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	if g.err != nil {
 		return nil, g.err
 	}
-	if used, limit := ms.branches.memory.Load(), ms.openTxs.limit(); used >= limit {
-		return nil, broker.Errorf(broker.KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d: commit them or roll them back", used, limit)
+	if used, limit := ms.branches.memory.bytes.Load(), ms.branches.memory.limit(); used >= limit {
+		return nil, broker.Errorf(broker.KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d (broker.memory): commit them or roll them back", used, limit)
 	}
 	for i := range g.sends {
 		g.sends[i].xa = xaPrepared
@@ -234,8 +234,8 @@ func (g *txWork) unloadPrepared(ms *master) {
 			}
 		}
 	}
-	ms.branches.memory.Add(g.unlogged)
-	g.bytes, g.held = 0, 0
+	ms.branches.memory.add(g.unlogged)
+	g.bytes = 0
 }
 
 // reloadPrepared returns the sends of a prepared branch with the bodies that their publication needs.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
@@ -23,11 +24,14 @@ type branches struct {
 	conns        map[*connection]int                // the references of prepared branches; see countConns
 	warnedShared sync.Once
 
-	storedBytes, memory atomic.Int64 // of the prepared branches; see countPrepared
-	messages            sync.Map     // the number of their messages with each preparedKey
+	storedBytes atomic.Int64   // of the prepared branches; see countPrepared
+	memory      *sharedAccount // of the same
+	messages    sync.Map       // the number of their messages with each preparedKey
 }
 
-func (bs *branches) init(ms *master) { bs.master, bs.all = ms, map[store.Xid]*branch{} }
+func (bs *branches) init(ms *master) {
+	bs.master, bs.all, bs.memory = ms, map[store.Xid]*branch{}, ms.memory.open(budget.Transactions, neededPart)
+}
 
 func preparedKey(m *message.Message) forwardedKey { return digestOf(wireOf(m).Sender+m.Key(), 0) }
 
@@ -44,7 +48,7 @@ func (bs *branches) countMessage(t *store.Touch, sign int64) {
 
 // hasMessage reports whether a prepared branch sends a message with the key of m.
 func (bs *branches) hasMessage(m *message.Message) (found bool) {
-	if bs.memory.Load() > 0 {
+	if bs.memory.bytes.Load() > 0 {
 		_, found = bs.messages.Load(preparedKey(m))
 	}
 	return found
@@ -123,7 +127,7 @@ func (bs *branches) countConns(b *branch, sign int) {
 	for _, a := range b.prepared.acks {
 		count(a.source.sub.conn.connection)
 	}
-	bs.memory.Add(int64(len(bs.conns)-before) * limits.ConnectionBytes)
+	bs.memory.add(int64(len(bs.conns)-before) * limits.ConnectionBytes)
 }
 
 // known returns a branch for inspection, without claiming it. The result is an empty branch if x is
@@ -170,7 +174,7 @@ func (bs *branches) countPrepared(touches []store.Touch, sign int64) {
 		further = max(further, 0)
 		bs.countMessage(&t, sign)
 		bs.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
-		bs.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
+		bs.memory.add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
 		for _, to := range t.Targets {
 			if box := bs.master.registry.boxOf(to.Queue); box != nil {
 				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})

@@ -172,7 +172,7 @@ func (bs *branches) applyDecision(b *branch, v xaDecision, touches []store.Touch
 	tx, g := bs.get(b)
 	bs.set(b, nil, nil)
 	if bs.countPrepared(touches, -1); g != nil {
-		bs.memory.Add(-g.unlogged)
+		bs.memory.add(-g.unlogged)
 	}
 	if !v.operator { // an operator's decision may have failed after recordUses
 		bs.master.retained.state.set(brokerRecords, endedBranchKey(b.xid), "")

@@ -658,16 +658,16 @@ func TestPreparedAcknowledgementsOfNonPersistentMessagesAreCharged(t *testing.T)
 		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
 		_, err := a.prepare(x)
 		r.must(err)
-		charged := r.b.current().branches.memory.Load() - limits.ConnectionBytes
-		if r.must(a.commit(x, false)); charged == 0 || r.b.current().branches.memory.Load() != 0 {
-			t.Errorf("%d bytes are charged before the commit, and %d after it", charged, r.b.current().branches.memory.Load())
+		charged := r.b.current().branches.memory.bytes.Load() - limits.ConnectionBytes
+		if r.must(a.commit(x, false)); charged == 0 || r.b.current().branches.memory.bytes.Load() != 0 {
+			t.Errorf("%d bytes are charged before the commit, and %d after it", charged, r.b.current().branches.memory.bytes.Load())
 		}
 	})
 }
 
 func TestPreparedBranchesAreChargedForTheirConnections(t *testing.T) {
 	r := newRig(t, nil)
-	first, second, memory := r.connect(""), r.connect(""), &r.b.current().branches.memory
+	first, second, memory := r.connect(""), r.connect(""), &r.b.current().branches.memory.bytes
 	for i, o := range []*client{first, first, second} {
 		x := store.Xid{Global: fmt.Sprint(i)}
 		o.send(persistent(queueNamed("q"), "1"), o.begin(x))

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/handover"
@@ -44,7 +44,7 @@ const (
 	// elapsedDelay is the Delay of a delayed will that was due before a transfer. No client can cancel it anymore.
 	elapsedDelay = time.Nanosecond
 	// maxWills limits the wills that wait for their delay. It separately limits the wills that are
-	// being published. limits.WillMemory applies in the same way.
+	// being published.
 	maxWills = 10_000
 )
 
@@ -97,17 +97,16 @@ type wills struct {
 }
 
 // A willCount counts the wills in one state.
-type willCount struct{ n, bytes, maxBytes int }
-
-func (c *willCount) add(w *will, n int) { c.n, c.bytes = c.n+n, c.bytes+n*w.size }
-
-func (c *willCount) hasRoom(size int) bool {
-	return c.n < maxWills && c.bytes+size <= c.maxBytes
+type willCount struct {
+	n      int
+	memory *sharedAccount
 }
 
+func (c *willCount) hasRoom(size int) bool { return c.n < maxWills && c.memory.fits(size) }
+
 func (ws *wills) init(ms *master) {
-	empty := willCount{maxBytes: int(ms.share(limits.WillMemory))}
-	ws.master, ws.byClient, ws.delayed, ws.publishing = ms, map[string]*will{}, empty, empty
+	ws.master, ws.byClient = ms, map[string]*will{}
+	ws.delayed.memory, ws.publishing.memory = ms.memory.open(budget.Objects, optionalPart), ms.memory.open(budget.Requests, optionalPart)
 }
 
 // add registers a will, and discards an earlier will of the client. mu is held.
@@ -117,6 +116,7 @@ func (ws *wills) add(client string, from *localConn, user *broker.Principal, val
 	}
 	w := &will{Will: value, client: client, from: from, size: value.Message.Size()}
 	ws.byClient[client] = w
+	ws.count(w, 1)
 	ws.keep(w, ws.topicsNeededBy(user, value.Message.Destination))
 	return w
 }
@@ -179,13 +179,18 @@ func (ws *wills) enter(w *will, state willState) {
 	}
 }
 
+// count adds (n is 1) or subtracts (n is -1) a will in its present state.
 func (ws *wills) count(w *will, n int) {
+	memory := ws.master.registry.resources.connections
 	switch w.state {
 	case willDelayed:
-		ws.delayed.add(w, n)
+		ws.delayed.n, memory = ws.delayed.n+n, ws.delayed.memory
 	case willPublishing:
-		ws.publishing.add(w, n)
+		ws.publishing.n, memory = ws.publishing.n+n, ws.publishing.memory
+	case willEnded:
+		return
 	}
+	memory.add(int64(n * w.size))
 }
 
 // set implements SetWill.
@@ -208,7 +213,7 @@ func (ws *wills) set(c *localConn, value *broker.Will, continues bool) error {
 			return nil
 		case old == nil && ctx.Err() != nil:
 			return broker.Errorf(broker.KindResourceLimit, op, "flow control has blocked %d wills with %d bytes, and the limit is %d wills or %d bytes",
-				ws.publishing.n, ws.publishing.bytes, maxWills, ws.publishing.maxBytes)
+				ws.publishing.n, ws.publishing.memory.bytes.Load(), maxWills, ws.publishing.memory.limit())
 		case old == nil, old.state == willPublishing && ctx.Err() == nil:
 			ws.awaitProgress(ctx)
 		case old.state == willPublishing:

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"cmp"
-	"math"
 	"sync/atomic"
 )
 
@@ -24,43 +23,9 @@ type ByteBudget struct {
 	shared    *ByteBudget  // the budget that this one is a part of, or nil
 	suspended atomic.Int64 // bytes that the parts of this budget have suspended
 
-	total *ByteTotal   // may be nil
-	held  atomic.Int64 // used plus suspended, or far below zero after Close
-}
-
-// A ByteTotal bounds the sum of many byte budgets. While they exceed its limit, each of them shrinks to MinByteBudget,
-// and each of their parts to one message. Only the bytes beyond MinByteBudget count. It is safe for concurrent use.
-type ByteTotal struct {
-	Limit int64
-	used  atomic.Int64
-}
-
-// MinByteBudget is the limit in bytes of a budget whose ByteTotal is exceeded.
-const MinByteBudget = 16 << 10
-
-// Join makes r count toward t. It must be called before r is used.
-func (r *ByteBudget) Join(t *ByteTotal) { r.total = t }
-
-// count adds n bytes to the total, if r has one.
-func (r *ByteBudget) count(n int64) {
-	if r.total == nil {
-		return
-	}
-	held := r.held.Add(n)
-	if change := max(held, MinByteBudget) - max(held-n, MinByteBudget); change != 0 {
-		r.total.used.Add(change)
-	}
-}
-
-// Limit returns the bytes at which r currently becomes full.
-func (r *ByteBudget) Limit() int64 {
-	switch t := cmp.Or(r.shared, r).total; {
-	case t == nil || t.used.Load() <= t.Limit:
-		return r.limit
-	case r.shared != nil:
-		return 1
-	}
-	return min(r.limit, MinByteBudget)
+	all     *Deliveries // nil unless r has joined them
+	pending meter       // used plus suspended, less the exempt bytes
+	unacked meter
 }
 
 // NewByteBudget returns a budget of limit bytes. wake, which may be nil, is called when a full budget has
@@ -78,14 +43,14 @@ func (r *ByteBudget) Part(limit int64, wake func()) *ByteBudget {
 }
 
 // Suspend moves n bytes from the shared budget to the part r, where they do not block other
-// receivers. If all parts together have already suspended maxSuspended bytes, it moves nothing
+// receivers. If the parts have already suspended more than fits into the node's memory, it moves nothing
 // and returns false.
-func (r *ByteBudget) Suspend(n, maxSuspended int64) bool {
-	if r.shared.suspended.Load() >= maxSuspended {
+func (r *ByteBudget) Suspend(n int64) bool {
+	if !r.Affords(r.shared.suspended.Load()) {
 		return false
 	}
 	r.shared.suspended.Add(n)
-	r.shared.count(n)
+	r.shared.pending.add(n)
 	r.fill(n)
 	r.shared.Empty(n)
 	return true
@@ -94,7 +59,7 @@ func (r *ByteBudget) Suspend(n, maxSuspended int64) bool {
 // Release takes n suspended bytes out of the part r.
 func (r *ByteBudget) Release(n int64) {
 	r.shared.suspended.Add(-n)
-	r.shared.count(-n)
+	r.shared.pending.add(-n)
 	r.used.Add(-n)
 	r.reopen()
 }
@@ -105,12 +70,12 @@ func (r *ByteBudget) Used() int64 { return r.used.Load() }
 // Fill adds n bytes to the usage.
 func (r *ByteBudget) Fill(n int64) {
 	r = cmp.Or(r.shared, r)
-	r.count(n)
+	r.pending.add(n)
 	r.fill(n)
 }
 
 func (r *ByteBudget) fill(n int64) {
-	if r.used.Add(n) >= r.Limit() {
+	if used := r.used.Add(n); used >= r.leastLimit() && used >= r.Limit() {
 		r.full.Store(true)
 		r.reopen() // the budget may have been drained concurrently
 	}
@@ -119,13 +84,14 @@ func (r *ByteBudget) fill(n int64) {
 // Empty subtracts n bytes from the usage.
 func (r *ByteBudget) Empty(n int64) {
 	r = cmp.Or(r.shared, r)
-	r.count(-n)
+	r.pending.add(-n)
 	r.used.Add(-n)
 	r.reopen()
 }
 
 func (r *ByteBudget) reopen() {
-	if r.used.Load() <= r.Limit()/2 && r.full.CompareAndSwap(true, false) && r.wake != nil {
+	drained := r.full.Load() && r.used.Load() <= r.Limit()/2
+	if drained && r.full.CompareAndSwap(true, false) && r.wake != nil {
 		r.wake()
 	}
 }
@@ -143,10 +109,11 @@ func (r *ByteBudget) Wait() (end func()) {
 	return func() { r.waits.Add(-1) }
 }
 
-// Close makes r count as full from now on, regardless of Pause. Its bytes leave its ByteTotal.
+// Close makes r count as full from now on, regardless of Pause. Its memory returns to the node.
 func (r *ByteBudget) Close() {
 	if !r.closed.Swap(true) {
-		r.count(math.MinInt64 / 2)
+		r.pending.close()
+		r.unacked.close()
 	}
 }
 

@@ -23,7 +23,7 @@ type Consumer struct {
 	// from other goroutines. A consumer without a selector receives all messages.
 	Selector string
 	Match    func(*Entry) bool
-	// Admit, if not nil, is asked before the delivery of an entry above LargeEntry. If it refuses the entry, it must
+	// Admit, if not nil, is asked before the delivery of an entry above MinByteBudget. If it refuses the entry, it must
 	// have made Room full.
 	Admit func(*Entry) bool
 

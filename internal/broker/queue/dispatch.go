@@ -259,7 +259,7 @@ func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 		m.askTrial(e, c, now)
 		return false
 	}
-	if c.refused = e.Size > LargeEntry && c.Admit != nil && !c.Admit(e); c.refused {
+	if c.refused = e.Size > MinByteBudget && c.Admit != nil && !c.Admit(e); c.refused {
 		return false
 	}
 	ok, owed := m.take(c)

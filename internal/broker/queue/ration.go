@@ -7,8 +7,6 @@ package queue
 const (
 	// demandBytes bounds the messages that enter the window beyond its limits because consumers can receive them at once.
 	demandBytes = 64 << 10
-	// LargeEntry is the Size above which a delivery needs Consumer.Admit.
-	LargeEntry = 1 << 20
 )
 
 // readLimit returns the bytes up to which reads may fill the part of the window for source s.

@@ -28,7 +28,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 )
 
@@ -60,9 +59,6 @@ type Options struct {
 	// Unsettled is the number of unsettled deliveries in a session at which delivery pauses until
 	// the client settles some. The default is 250,000.
 	Unsettled int
-	// UnsettledBytes is the total size of a connection's unsettled non-persistent messages at which
-	// delivery pauses. The default is 64 MiB.
-	UnsettledBytes int
 	// Transformer selects how messages are stored: "jms" (the default), "native" or "raw".
 	Transformer string
 	// MaxConsumers and MaxProducers limit the number of open consumers and producers per
@@ -101,9 +97,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Unsettled <= 0 {
 		o.Unsettled = 250_000
-	}
-	if o.UnsettledBytes <= 0 {
-		o.UnsettledBytes = int(limits.UnsettledMemory.Base)
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

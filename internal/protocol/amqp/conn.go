@@ -46,7 +46,6 @@ type connection struct {
 		controlBytes  int  // memory of the links to the transaction coordinator
 		closeReceived bool // the client has sent Close
 
-		retained      int                    // bytes of unsettled deliveries, see Options.UnsettledBytes
 		paused        []*consumer            // paused until the client settles deliveries
 		receiving     map[*producer]struct{} // the links that have a partly received message
 		tempsToDelete []message.Destination  // temporary destinations that await deletion

@@ -63,7 +63,7 @@ type consumer struct {
 	stalled         bool                      // the consumer is in session.stalled
 	oversizeLogged  bool                      // a message above max-message-size has been logged
 	unsettled       ordered.List[*unsettled]  // its part of session.unsettled
-	used            usage                     // unsettled deliveries outside transactions
+	used            int                       // unsettled deliveries outside transactions
 	returning       int                       // goroutines that are returning unsent deliveries to their queue
 	recalling       bool                      // the broker has not yet confirmed the return of excess deliveries
 	late            []*broker.Delivery        // deliveries that were in transit at that return; they return too
@@ -264,7 +264,7 @@ func (k *consumer) requestMessages() (extra []*broker.Delivery) {
 		k.returning++
 		more = 0
 	}
-	if k.openEnded && k.outstanding > 0 && more >= k.outstanding && !k.draining && !k.overBytes() {
+	if k.openEnded && k.outstanding > 0 && more >= k.outstanding && !k.draining {
 		k.extraCredit = more > k.outstanding // a new request would add to the deliveries already in transit
 		c.mu.Unlock()
 		return nil
@@ -284,8 +284,7 @@ func (k *consumer) requestMessages() (extra []*broker.Delivery) {
 	}
 	c.mu.Unlock()
 	if full {
-		c.opt.Logger.Warn("Pausing delivery to an AMQP client until it settles some of its messages", "client", c.clientID, "remote", c.remote,
-			"unsettled", c.opt.Unsettled, "bytes", c.opt.UnsettledBytes)
+		c.opt.Logger.Warn("Pausing delivery to an AMQP client until it settles some of its messages", "client", c.clientID, "remote", c.remote, "unsettled", c.opt.Unsettled)
 	}
 	empty := func() {
 		c.mu.Lock()

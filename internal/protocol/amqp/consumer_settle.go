@@ -14,7 +14,6 @@ type unsettled struct {
 	consumer *consumer
 	id       uint32     // AMQP delivery id within the session
 	delivery uint64     // the broker's delivery number
-	bytes    int        // see broker.Delivery.Retained
 	separate bool       // must not be settled as part of a range; see consumer.finishReturn
 	flagged  messageRef // set if the message is flagged as redelivered only because of a failover
 	refused  bool       // the client refused the delivery because of a redelivered flag from a failover; the next delivery omits the flag

@@ -1,7 +1,6 @@
 package amqp
 
 import (
-	"bytes"
 	"strconv"
 	"strings"
 	"testing"
@@ -216,50 +215,16 @@ func TestMaxMessageSize(t *testing.T) {
 }
 
 func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
-	for name, o := range map[string]Options{"count": {Unsettled: 4}, "bytes": {UnsettledBytes: 1000}} {
-		solo.Run(t, name, func(t *testing.T) {
-			o.WithoutSASL = true
-			_, address := serve(t, master.Config{}, o)
-			fill(t, address, "hoarded", repeated(4, nonPersistent("x"))...)
-			fill(t, address, "other", nonPersistent("1"), nonPersistent("2"), nonPersistent("3"))
-			p := open(t, address, "a")
-			p.consume(0, "hoarded", 100)
-			p.expect("x", "x", "x", "x")
-			p.consume(1, "other", 100)
-			for _, s := range []string{"1", "2", "3"} {
-				id := p.expect(s)
-				p.settle(id, id, accepted)
-			}
-		})
-	}
-}
-
-// Only non-persistent messages stay in memory while they are unsettled, so only they count toward
-// the limit on unsettled bytes.
-func TestUnsettledBytes(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		const messages = 14
-		large := strings.Repeat("x", 256<<10)
-		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
-		fill(t, address, "stored", repeated(messages, blob(large, true))...)
-		fill(t, address, "q", repeated(messages, blob(large, false))...)
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Unsettled: 4})
+		fill(t, address, "hoarded", repeated(4, nonPersistent("x"))...)
+		fill(t, address, "other", nonPersistent("1"), nonPersistent("2"), nonPersistent("3"))
 		p := open(t, address, "a")
-		p.consume(0, "stored", 0)
-		if n := p.drain(0, 0, 100); n != messages {
-			t.Errorf("%d persistent messages arrive, want %d", n, messages)
-		}
-		p.consume(1, "q", 0)
-		first := p.drain(1, 0, 100)
-		if first < 4 || first > 12 {
-			t.Fatalf("%d non-persistent messages of 256 KiB arrive with a limit of 1 MiB", first)
-		}
-		p.credit(1, 100, 100, false)
-		p.settle(1, uint32(messages+first), accepted)
-		for range messages - first {
-			id, payload := p.rawTransfer()
-			if !bytes.Equal(readBlob(t, payload), []byte(large)) {
-				t.Fatalf("delivery %d has another body", id)
-			}
+		p.consume(0, "hoarded", 100)
+		p.expect("x", "x", "x", "x")
+		p.consume(1, "other", 100)
+		for _, s := range []string{"1", "2", "3"} {
+			id := p.expect(s)
 			p.settle(id, id, accepted)
 		}
 	})
@@ -271,7 +236,7 @@ func TestUnsettledLimitsDoNotStopTransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		const messages = 12
 		body := strings.Repeat("x", 10_000)
-		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Unsettled: 4, UnsettledBytes: 40_000})
+		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, Unsettled: 4})
 		fill(t, address, "q", repeated(messages, nonPersistent(body))...)
 		p := open(t, address, "a")
 		tx := p.declare(9)
@@ -282,33 +247,6 @@ func TestUnsettledLimitsDoNotStopTransaction(t *testing.T) {
 		p.wantAccepted(p.discharge(tx, false))
 		if n := p.drain(0, messages, 100); n != 0 {
 			t.Errorf("%d messages arrive again", n)
-		}
-	})
-}
-
-func TestTransactionRetainsBoundedBytes(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		const messages = 8
-		body := strings.Repeat("x", 10_000)
-		_, address := serve(t, master.Config{}, Options{WithoutSASL: true, UnsettledBytes: 10_000})
-		fill(t, address, "q", repeated(messages, nonPersistent(body))...)
-		p := open(t, address, "a")
-		tx := p.declare(9)
-		p.consume(0, "q", 100)
-		for range transactionShare + 1 {
-			p.retire(p.expect(body), tx, accepted, true)
-		}
-		if d := want[*wire.Detach](p); d.Error == nil || d.Error.Condition != wire.ResourceLimitExceeded {
-			t.Errorf("the link ends with %v", d.Error)
-		}
-		if state := p.outcomeOf(p.discharge(tx, false)); state.Type() != wire.TypeRejected {
-			t.Errorf("the commit is answered by %+v", state)
-		}
-		q := open(t, address, "b")
-		q.consume(0, "q", 100)
-		for range messages {
-			id := q.expect(body)
-			q.settle(id, id, accepted)
 		}
 	})
 }

@@ -20,7 +20,6 @@ type transaction struct {
 	controlLink *producer    // the coordinator link that declared the transaction
 	pending     int          // messages received but not yet passed to the broker
 	staged      []*unsettled // deliveries that have an outcome in the transaction
-	bytes       int          // memory retained by the staged deliveries
 }
 
 // errIncomplete is the error for a transaction in which a message was dropped or only partly

@@ -35,7 +35,6 @@ func (t *transaction) stage(u *unsettled, state *wire.TransactionalState) {
 		u.outcome = k.defaultOutcome // the same default as outside a transaction
 	}
 	t.staged = append(t.staged, u)
-	t.bytes += u.bytes
 	if k.txs == nil {
 		k.txs = make(map[*transaction]struct{})
 	}
@@ -85,7 +84,6 @@ type retirement struct {
 	tx       *transaction // nil if the transaction is not open
 	staged   []*unsettled // their outcomes were added to tx
 	failed   []*unsettled // the client settled them after the transaction was rolled back
-	excess   []*unsettled // they would exceed the byte limit of tx
 	conflict bool         // a delivery already has an outcome in another transaction
 	returned bool         // a delivery is back in its queue, because its link has ended
 	unknown  bool         // the disposition needs a transaction that is not open
@@ -112,8 +110,6 @@ func (s *session) classifyRetirement(d *wire.Disposition, state *wire.Transactio
 				s.forget(u)
 				r.failed = append(r.failed, u)
 			}
-		case r.excess != nil || u.bytes > 0 && r.tx.bytes >= transactionShare*c.opt.UnsettledBytes:
-			r.excess = append(r.excess, u)
 		default:
 			r.tx.stage(u, state)
 			u.updateStaged(d)
@@ -151,11 +147,6 @@ func (s *session) handleTxDisposition(d *wire.Disposition, state *wire.Transacti
 	}
 	if r.conflict {
 		r.tx.markRollbackOnly(newError(wire.TransactionRollback, "a delivery already has an outcome in another transaction"))
-	}
-	for _, run := range groupByConsumer(r.excess) {
-		err := newError(wire.ResourceLimitExceeded, "a transaction can consume at most %d bytes of non-persistent messages", transactionShare*c.opt.UnsettledBytes)
-		r.tx.markRollbackOnly(err)
-		s.forceDetach(run[0].consumer.remoteHandle, run[0].consumer, err)
 	}
 	if r.unknown {
 		s.fail(wire.UnknownTransaction, "unknown transaction %x", state.TxnID)

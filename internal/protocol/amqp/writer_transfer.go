@@ -91,7 +91,7 @@ func (w *writer) sendNext() bool {
 		s.nextDelivery++
 		k.sending = true
 		if !k.presettled && !k.browser {
-			u := &unsettled{consumer: k, id: id, delivery: d.ID, bytes: d.Retained()}
+			u := &unsettled{consumer: k, id: id, delivery: d.ID}
 			s.unsettled[id] = u
 			k.unsettled.Add(u)
 			u.count(1)
@@ -104,7 +104,7 @@ func (w *writer) sendNext() bool {
 	}
 	// Update the consumer's request for messages before this delivery stops counting against the
 	// connection's delivery budget.
-	limited := k != nil && (k.browser || k.outstanding > 0 && k.overBytes())
+	limited := k != nil && k.browser
 	c.mu.Unlock()
 	if limited {
 		k.demand()

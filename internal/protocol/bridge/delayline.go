@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/budget"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -22,28 +22,31 @@ type delayLine struct {
 	mu      sync.Mutex
 	changed sync.Cond
 	queue   []delayed
-	bytes   int
+	memory  *budget.Account
 }
 
 type delayed struct {
 	due    time.Time
-	size   int
+	size   int64
 	cancel <-chan struct{}
 	send   func()
 }
 
-// add schedules send for a message. It then blocks while the line is full, so that the caller keeps the
+// add schedules send for a message. It then blocks while the line exceeds a third of the free memory, so that the caller keeps the
 // budget for a message that does not fit. If cancel is closed, send is called without further delay.
-func (l *delayLine) add(m *wire.Message, cancel <-chan struct{}, send func()) {
-	d := delayed{due: time.Now().Add(returnDelay), size: 512 + len(m.Content) + len(m.Properties), cancel: cancel, send: send}
+func (l *delayLine) add(b *budget.Budget, m *wire.Message, cancel <-chan struct{}, send func()) {
+	d := delayed{due: time.Now().Add(returnDelay), size: int64(512 + len(m.Content) + len(m.Properties)), cancel: cancel, send: send}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.changed.L = &l.mu
-	l.bytes += d.size
+	if l.memory == nil {
+		l.memory = b.Account(budget.Deliveries)
+	}
+	l.memory.Force(d.size)
 	if l.queue = append(l.queue, d); len(l.queue) == 1 {
 		go l.run(d)
 	}
-	for l.bytes >= int(limits.BridgeMemory.Base) {
+	for len(l.queue) > 0 && !l.memory.Fits(2*l.memory.Held()) {
 		l.changed.Wait()
 	}
 }
@@ -63,7 +66,7 @@ func (l *delayLine) pop() (next delayed, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.changed.Broadcast()
-	l.bytes -= l.queue[0].size
+	l.memory.Give(l.queue[0].size)
 	l.queue[0] = delayed{}
 	if l.queue = l.queue[1:]; len(l.queue) == 0 {
 		return delayed{}, false

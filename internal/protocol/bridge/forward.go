@@ -127,7 +127,7 @@ func namesRequest(d *wire.Destination) bool {
 
 // sendLater forwards a message after returnDelay.
 func (f *flow) sendLater(via *peer.Peer, p *transfer, in *wire.MessageDispatch) {
-	f.dedup.returning.add(in.Message, f.to.Over(), func() {
+	f.dedup.returning.add(f.near.Budget, in.Message, f.to.Over(), func() {
 		err := via.WaitWritable()
 		if err == nil {
 			err = f.transmit(via, p, in)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker/master"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/message"
@@ -180,14 +180,15 @@ func TestAudienceOfDurableSubscriber(t *testing.T) {
 func TestDelayLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l delayLine
+		memory := budget.New(3 << 20)
 		var sent []string
 		began, cancelled := time.Now(), make(chan struct{})
 		close(cancelled)
 		add := func(name string, size int, cancel chan struct{}) {
-			l.add(&wire.Message{Content: make([]byte, size)}, cancel, func() { sent = append(sent, fmt.Sprint(name, " ", time.Since(began))) })
+			l.add(memory, &wire.Message{Content: make([]byte, size)}, cancel, func() { sent = append(sent, fmt.Sprint(name, " ", time.Since(began))) })
 		}
 		add("first", 1, nil)
-		add("large", int(limits.BridgeMemory.Base), nil)
+		add("large", 1<<20, nil)
 		add("blocked", 1, nil)
 		l.wait()
 		add("cancelled", 1, cancelled)

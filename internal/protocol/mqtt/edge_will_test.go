@@ -307,8 +307,8 @@ func TestBlockedWill(t *testing.T) {
 		watcher.quietFor(time.Minute)
 	})
 	small := blocking()
-	small.Limits.Budget = budget.New(limits.BaseMemory / 10)
-	room := int(small.Limits.Budget.Of(limits.WillMemory))
+	small.Limits.Budget = budget.New(limits.BaseMemory / 20)
+	room := int(small.Limits.Budget.Size() / 5)
 	inCluster(t, "limit", small, func(c *cluster) {
 		c.login(c.b, "pub").publish(fullTopic, "fits")
 		large := withWill(wire.Publish{Topic: fullTopic, QoS: 1, Payload: make([]byte, 65_000)})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
@@ -88,9 +89,13 @@ func TestStoredSessionResumesAtTheLimit(t *testing.T) {
 
 func TestStoredSessionsAreLimitedInBytes(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		address, long := serveLimited(t, limits.Quotas{SessionBytes: 10_000}), strings.Repeat("x", 10_000)
+		memory := budget.NewOfSize(limits.BaseMemory, 8<<20)
+		_, address := serve(t, master.Config{NoAdvisories: true, Limits: master.Limits{Budget: memory}}, Options{})
 		p, _ := login(t, address, "device", mqtt5(60))
-		p.subscribe(0, long)
+		for i := range 20 {
+			p.subscribe(0, fmt.Sprint(i, strings.Repeat("x", 10_000)))
+		}
+		memory.Account(budget.Requests).Force(memory.Size() * 9 / 8)
 		for _, filter := range []string{"plain", "$share/group/t"} {
 			if codes := p.subscribe(1, filter); !slices.Equal(codes, []wire.Code{wire.QuotaExceeded}) {
 				t.Errorf("%s: codes %v, want a refusal", filter, codes)
