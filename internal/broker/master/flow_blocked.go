@@ -18,12 +18,12 @@ func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size 
 	b := u.block(c, s.msg.Destination, l, s)
 	defer b.end()
 	for {
-		changed, drained := u.wait(), l.drained()
+		changed := u.wait()
 		if l = u.fullFor(s, size); l == nil {
 			return nil
 		}
 		b.why = l
-		if err := b.wait(ctx, changed, drained); err != nil {
+		if err := b.wait(ctx, changed, nil); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"context"
 	"fmt"
 	"iter"
 	"math"
@@ -259,7 +260,7 @@ func (u *usage) spillReserve(s *outgoing, size, own int64) (*mailbox, *limit) {
 	return nil, u.tempFull().closedTo(b, u.temp.reserve.Load())
 }
 
-// closedTo adds to l that its reserve refuses a backlog. A backlog below the reserve can shrink enough at any moment.
+// closedTo adds to l that its reserve refuses a backlog. Consumers can end a backlog below the reserve at any moment.
 func (l *limit) closedTo(b backlog, reserve int64) *limit {
 	if l.why != "" {
 		l.why += "; "
@@ -268,22 +269,40 @@ func (l *limit) closedTo(b backlog, reserve int64) *limit {
 	if b.largest != nil && b.bytes > 0 {
 		l.why += fmt.Sprintf(", and %s holds %d bytes", broker.Clip(b.largest.holderName()), b.bytes)
 	}
-	if b.largest != nil && b.bytes < reserve {
+	if b.largest != nil && b.bytes < reserve && !b.unattended {
 		l.draining = b.largest
 	}
 	return l
 }
 
-// drained returns a channel that is closed when a message leaves the small backlog that l refuses, or nil.
+// drained returns a channel that is closed when a message leaves the small backlog that l refuses.
 func (l *limit) drained() <-chan struct{} {
-	if l.draining == nil {
-		return nil
-	}
 	opened := l.draining.gate.wait()
 	if l.draining.gate.delayed.Swap(false) {
 		l.draining.shard.master.hurryLog()
 	}
 	return opened
+}
+
+// drainGrace is how long a send waits for the consumers of a small backlog before it counts as blocked.
+const drainGrace = time.Second
+
+// awaitConsumers waits while only a small backlog with consumers keeps s from a reserve. A few acknowledgements that
+// are not logged yet would otherwise fail a send with sendFailIfNoSpace, and cause a warning.
+func (u *usage) awaitConsumers(ctx context.Context, s *outgoing, size int64) {
+	ctx, cancel := context.WithTimeout(ctx, drainGrace)
+	defer cancel()
+	for l := u.fullFor(s, size); l != nil && l.draining != nil && ctx.Err() == nil; {
+		changed, drained := u.wait(), l.drained()
+		if l = u.fullFor(s, size); l == nil {
+			return
+		}
+		select {
+		case <-changed:
+		case <-drained:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // claim takes the space for a request that holds its bytes in flight, or returns the message that must wait. Concurrent

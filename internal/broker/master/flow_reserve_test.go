@@ -182,10 +182,10 @@ func TestAFullSpillStopsOnlyItsFillers(t *testing.T) {
 	}
 }
 
-// A sender that outruns its consumer waits for that consumer, and not for a measurement.
+// A sender that outruns its consumer waits for that consumer, and not for a measurement. It does so even with sendFailIfNoSpace.
 func TestASmallBacklogFollowsItsConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = smallStore, time.Second })
+		r := newRig(t, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = smallStore, -1 })
 		a, b, q := r.connect("a"), r.connect("b"), queueNamed("shop")
 		untilRefused(t, func() error { return a.trySend(sized(queueNamed("hog"), 10_000), nil) })
 		b.subscribe(broker.Spec{Destination: q})

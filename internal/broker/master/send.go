@@ -245,6 +245,7 @@ func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, ack
 		a.room.release()
 		c.master.admission.release(a.inFlight)
 		a = admitted{inFlight: w.inFlight}
+		u.awaitConsumers(c.Ctx, waits, w.disk)
 		if err := u.awaitSpace(c.Ctx, c, waits, w.disk); err != nil {
 			return a, c.closedError(err)
 		}
