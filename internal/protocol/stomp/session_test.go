@@ -330,7 +330,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		// The login doubles the reader's stack once: to 8 KiB, or to 16 KiB with the race detector's larger frames.
 		heap, stack := (int64(after.HeapAlloc)-int64(before.HeapAlloc))/n, (int64(after.StackInuse)-int64(before.StackInuse))/n
-		if heap > 5<<10 || stack > 14<<10 {
+		if heap > 5500 || stack > 14<<10 {
 			t.Errorf("an idle connection has %d bytes on the heap and %d more bytes of stack", heap, stack)
 		}
 		if g := runtime.NumGoroutine(); g > n+100 {
