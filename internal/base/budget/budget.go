@@ -56,7 +56,7 @@ const (
 	Fetch Stage = iota // a bridge passes a message to this broker
 	Receive
 	Browse
-	List    // an operator lists all destinations, which must not wait for the pages of others
+	List    // an operator lists destinations or clients, which must not wait for the pages of others
 	Operate // an operator copies, moves, removes or restores messages
 	Deliver // a consumer's connection writes a message
 	Convert

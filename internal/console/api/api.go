@@ -191,13 +191,14 @@ func (c *call) reserveScan() error {
 	return c.w.Reserve(budget.Browse, page)
 }
 
-// search parses the filter, sort and paging parameters of a list request.
+// search parses the filter, sort and paging parameters of a list request, and waits for the memory of a long page.
 func (c *call) search() (s model.Search, err error) {
+	const itemBytes = 1280 // its statistics and its text
 	s.Text, s.Sort = c.FormValue("search"), c.FormValue("sort")
 	if s.Offset, err = c.number("offset", 1<<31-1); err == nil {
 		s.Limit, err = c.number("limit", model.LongestPage)
 	}
-	return s, err
+	return s, cmp.Or(err, c.w.Reserve(budget.List, itemBytes*s.Limit))
 }
 
 func (c *call) number(name string, maxValue int) (int, error) {
