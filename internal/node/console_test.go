@@ -77,11 +77,11 @@ func TestHealthChecksHaveTheirOwnCapacity(t *testing.T) {
 		return c
 	}
 	for i := range n.files.console + 20 {
-		want := http.StatusOK
-		if i >= n.files.console {
-			want = http.StatusServiceUnavailable
+		path, want := "/api/v1/me", http.StatusOK
+		if i >= n.files.console && i%2 == 0 { // the reserve serves an operator, but no application
+			path, want = "/api/message/q", http.StatusServiceUnavailable
 		}
-		if got := statusOver(dial(), "/api/v1/me"); got != want {
+		if got := statusOver(dial(), path); got != want {
 			t.Fatalf("connection %d: got %d, want %d", i, got, want)
 		}
 	}

@@ -145,7 +145,7 @@ func (x *Exchange) Reserve(s Stage, n int) error {
 
 // ReserveList is Reserve for a response that lists all destinations or clients.
 func (x *Exchange) ReserveList(s Stage) error {
-	const copies = 2 // their statistics, and the text
+	const copies = 4 // their statistics, and the text in a growing buffer
 	return x.Reserve(s, int(min(copies*x.b.Used(Objects), math.MaxInt32)))
 }
 

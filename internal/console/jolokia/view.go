@@ -54,11 +54,17 @@ func (v *view) refresh() {
 	v.lists = view{}.lists
 }
 
+// reserveList waits for the memory of a result that may include all MBeans. If it reports false, it has set v.short.
+func (v *view) reserveList() bool {
+	if v.short == nil {
+		v.short = v.exchange.ReserveList(budget.Browse)
+	}
+	return v.short == nil
+}
+
 func cachedList[T any](v *view, list *[]T, read func(*master.Scope) []T) []T {
-	if *list == nil && v.b != nil && v.short == nil {
-		if v.short = v.exchange.ReserveList(budget.Browse); v.short == nil {
-			*list = read(v.b)
-		}
+	if *list == nil && v.b != nil && v.reserveList() {
+		*list = read(v.b)
 	}
 	return *list
 }
@@ -179,6 +185,9 @@ func (s *source) mayMatch(n *name) bool {
 // yielded.
 func (v *view) matching(n *name) iter.Seq[bean] {
 	return func(yield func(bean) bool) {
+		if n.pattern() && !v.reserveList() {
+			return
+		}
 		seen := nameSet{}
 		for i := range sources {
 			if !sources[i].mayMatch(n) {

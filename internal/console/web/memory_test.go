@@ -78,7 +78,7 @@ func TestOnlySmallRequestsRunWithoutMemory(t *testing.T) {
 		} {
 			n.want(t, 503, "68 MiB are used by objects", line, body)
 		}
-		n.want(t, 200, "broker.memory", "GET /api/jolokia/search/org.apache.activemq:*", "")
+		n.want(t, 200, `"status":503`, "GET /api/jolokia/read/org.apache.activemq:destinationType=Queue,*", "")
 		for _, line := range []string{"GET /api/v1/cluster", "GET /api/v1/overview", "GET /api/v1/destinations", "GET /api/v1/queues?limit=1000",
 			"GET /api/v1/queues/q/why", "GET /api/v1/connections", "POST /api/v1/preview/queues/q/purge", "POST /api/v1/queues/q/purge"} {
 			n.want(t, 200, "", line, "")
