@@ -143,8 +143,12 @@ func (x *Exchange) Reserve(s Stage, n int) error {
 	return x.await(x.Respond(s), n)
 }
 
-// ReserveList is Reserve for a response that lists all destinations or clients.
+// ReserveList is Reserve for a response that lists all destinations or clients. A request keeps the memory that it has,
+// because it would otherwise wait again with half of its response.
 func (x *Exchange) ReserveList(s Stage) error {
+	if x.out != nil {
+		return nil
+	}
 	const copies = 4 // their statistics, and the text in a growing buffer
 	return x.Reserve(s, int(min(copies*x.b.Used(Objects), math.MaxInt32)))
 }
