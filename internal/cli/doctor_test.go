@@ -170,7 +170,7 @@ func TestDoctorOnAFaultyCluster(t *testing.T) {
 		}
 		all[0].edit(t, `<broker `, `<broker brokerNmae="typo" `)
 		all[0].certified = 100 * time.Hour
-		all[1].world.Now = func() time.Time { return time.Now().Add(time.Hour) }
+		all[1].world.Now = func() time.Time { return time.Now().Add(10 * time.Second) }
 		all[1].world.OpenFiles = 1024
 		all[2].world.FS = sizedDisk{vfs.Default, 1 << 36}
 	})
