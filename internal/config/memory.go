@@ -21,7 +21,7 @@ func (c *Config) memoryField(s limits.Share) *int64 {
 // divideMemory derives the sizes that are not configured from broker.memory.
 func (l *loader) divideMemory() {
 	cfg := l.target.cfg
-	for _, s := range slices.Concat(limits.Buffers, limits.Ceilings) {
+	for _, s := range slices.Concat(limits.Buffers, limits.Sizes) {
 		if s.Key != "" && l.precedence(s.Key) == 0 {
 			*cfg.memoryField(s) = s.Of(cfg.MemoryLimit)
 		}
@@ -37,15 +37,27 @@ func (c *Config) GrantedMemory() int64 { return c.granted }
 // LargestFrame returns the size in bytes above which the node has no memory for a message.
 func (c *Config) LargestFrame() int64 { return limits.LargestFrame(c.MemoryLimit, c.granted) }
 
-// MemoryTable returns lines that show how a node divides broker.memory.
+// ClientMemory returns the size in bytes of the node's budget for whatever grows with its clients.
+func (c *Config) ClientMemory() int64 {
+	return limits.ClientMemory(c.MemoryLimit, c.granted) + c.Quotas.ExtraMemory(c.MemoryLimit, c.Usage.Transaction)
+}
+
+// MemoryTable returns lines that show how a node divides its memory.
 func (c *Config) MemoryTable() []string {
 	buffers, sum := c.memoryRows(limits.Buffers)
-	ceilings, _ := c.memoryRows(limits.Ceilings)
+	reserves, _ := c.memoryRows(limits.Reserves)
+	sizes, _ := c.memoryRows(limits.Sizes)
 	return slices.Concat(
-		[]string{fmt.Sprintf("broker.memory is %s; buffers and caches take up to %s, plus a few messages of up to %s:",
-			formatWholeMB(c.MemoryLimit), formatWholeMB(sum), formatWholeMB(min(c.LargestFrame(), limits.OneMessage.Base)))}, buffers,
-		[]string{"clients can take the node beyond broker.memory, because these limits come on top:"}, ceilings)
+		[]string{
+			fmt.Sprintf("broker.memory is %s; all clients share one sum:", formatWholeMB(c.MemoryLimit)),
+			memoryRow(c.ClientMemory(), "connections, destinations, subscriptions, requests, deliveries, transactions and management"),
+			fmt.Sprintf("buffers take up to %s, plus a few messages of up to %s:", formatWholeMB(sum), formatWholeMB(min(c.LargestFrame(), limits.OneMessage.Base))),
+		}, buffers,
+		[]string{"the node's own work can take:"}, reserves,
+		[]string{"one piece of work can have:"}, sizes)
 }
+
+func memoryRow(size int64, use string) string { return fmt.Sprintf("%7d mb  %s", size/mib, use) }
 
 func (c *Config) memoryRows(shares []limits.Share) (rows []string, sum int64) {
 	for _, s := range shares {
@@ -55,16 +67,8 @@ func (c *Config) memoryRows(shares []limits.Share) (rows []string, sum int64) {
 			size, use = *c.memoryField(s), use+" ("+s.Key+")"
 		case s == limits.ConversionMemory:
 			size = limits.Conversion(c.MemoryLimit, c.LargestFrame())
-		case s == limits.ObjectMemory:
-			size = c.Quotas.WithDefaults(c.MemoryLimit).ObjectBytes
 		}
-		switch s {
-		case limits.TransactionMemory:
-			size = limits.OpenTransactions(size, s.Of(c.MemoryLimit))
-		case limits.DeliveryMemory:
-			size = max(size, c.Usage.Transaction)
-		}
-		rows, sum = append(rows, fmt.Sprintf("%7d mb  %s", size/mib, use)), sum+size
+		rows, sum = append(rows, memoryRow(size, use)), sum+size
 	}
 	return rows, sum
 }

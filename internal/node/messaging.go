@@ -45,36 +45,13 @@ func brokerLimits(cfg *config.Config) master.Limits {
 	l := master.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
 	l.Quotas, l.Handover = &quotas, cmp.Or(u.Handover, -1)
 	if cfg.MemoryLimit > 0 {
-		l.Budget = budget.NewOfSize(cfg.MemoryLimit, limits.ClientMemory(cfg.MemoryLimit, cfg.GrantedMemory())+configuredMemory(cfg))
+		l.Budget = budget.NewOfSize(cfg.MemoryLimit, cfg.ClientMemory())
 		l.Budget.LimitMessages(cfg.LargestFrame())
 	}
 	if u.FailIfNoSpace {
 		l.SendTimeout = -1
 	}
 	return l
-}
-
-// configuredMemory returns the bytes that the budget needs in addition, so that clients can reach the limits that are
-// configured above their proportion of broker.memory.
-func configuredMemory(cfg *config.Config) int64 {
-	const names = 512 // bytes for the names of one object
-	q, objects := &cfg.Quotas, int64(0)
-	for _, l := range []struct {
-		configured      int
-		standard, bytes int64
-	}{
-		{q.Destinations, limits.Destinations, limits.QueueBytes},
-		{q.Durables, limits.Durables, limits.DurableBytes + limits.TopicBytes},
-		{q.Consumers, limits.Consumers, limits.ConsumerBytes + limits.TopicBytes},
-		{q.Producers, limits.Producers, limits.ProducerBytes},
-		{q.WildcardMatches, limits.WildcardMatches, limits.MatchBytes},
-	} {
-		covered := l.standard * (cfg.MemoryLimit >> 20) / (limits.BaseMemory >> 20)
-		objects += max(int64(l.configured)-covered, 0) * (l.bytes + names)
-	}
-	transaction := max(cfg.Usage.Transaction-limits.TransactionMemory.Of(cfg.MemoryLimit), 0)
-	// Objects may take three quarters of the budget, and the deliveries that a transaction acknowledges about three sevenths.
-	return min(objects, 1<<48)*4/3 + min(transaction, 1<<48)*7/3
 }
 
 // indexCache returns store.Options.Cache, so that store.cacheSize remains for blocks.

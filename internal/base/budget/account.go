@@ -65,6 +65,12 @@ func (a *Account) Take(n int64) bool {
 	return true
 }
 
+// TakeSpare is Take for a holder that may keep the memory for long, and can wait instead. It gets a quarter as much as stays
+// free, so the first such holders cannot take the room of later ones.
+func (a *Account) TakeSpare(n int64) bool {
+	return a == nil || 4*(a.held.Load()+n) <= a.b.free.Load()-a.floor-n && a.Take(n)
+}
+
 // Force adds n bytes that exist already or must not be refused. A holder that is then Full must stop growing.
 func (a *Account) Force(n int64) {
 	if a != nil {

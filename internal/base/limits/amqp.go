@@ -15,10 +15,6 @@ var amqp = []Limit{
 		Beyond: "The declaration is rejected with `amqp:resource-limit-exceeded`."},
 	{Resource: "Unsettled deliveries", Scope: "session", Source: "protocol/amqp.withDefaults.Unsettled",
 		Beyond: "Dispatch pauses for each link of the session that has 1/250 of the limit."},
-	{Resource: "Unsettled non-persistent deliveries", Scope: "connection", Value: UnsettledMemory.Base, Unit: Bytes,
-		Beyond: "Dispatch pauses for each link that has 1/250 of the limit."},
-	{Resource: "Non-persistent deliveries, as a multiple of the limit in the row above", Scope: "transaction", Source: "protocol/amqp.transactionShare",
-		Beyond: "The link is detached with `amqp:resource-limit-exceeded`, and the commit fails."},
 	{Resource: "Frames not yet written", Scope: "connection", Source: "protocol/amqp.maxQueuedFrames",
 		Beyond: "The node stops reading from the connection."},
 }

@@ -27,8 +27,6 @@ var http = []Limit{
 		Beyond: "The request is refused."},
 	{Resource: "Open taps", Scope: "node", Source: "broker/master.maxTaps",
 		Beyond: "Another tap is refused."},
-	{Resource: "Messages that taps have not yet printed", Scope: "node", Value: TapMemory.Base, Unit: Bytes,
-		Beyond: "A tap that has filled its equal part skips messages, and counts them. One larger message may wait in addition."},
 	{Resource: "Body for Jolokia", Scope: "request", Source: "console/jolokia.maxBody", Unit: Bytes,
 		Beyond: "The request is refused."},
 	{Resource: "Jolokia requests in a bulk request", Scope: "request", Source: "console/jolokia.maxBulkRequests",

@@ -32,29 +32,15 @@ var (
 	SpillMemory      = Share{"write buffers for non-persistent messages", 16 << 20, shrinks, ""}
 	TraceMemory      = Share{"message traces", 8 << 20, shrinks, "usage.traceLimit"}
 
-	ObjectMemory      = Share{"destinations, subscriptions, producers, sessions and message groups", 240 << 20, shrinks | grows, ""}
-	ConnectionMemory  = Share{"connections, but not their sockets with clients=\"all\"; also the rest of the previous row", 160 << 20, shrinks | grows, ""}
-	SessionMemory     = Share{"persistent MQTT sessions, within the limit for destinations", 96 << 20, shrinks | grows, ""}
-	RetainedMemory    = Share{"names of retained messages, within the limit for destinations", 32 << 20, shrinks | grows, ""}
-	TransactionMemory = Share{"open transactions", 128 << 20, shrinks, "usage.transactionLimit"}
-	BlockedSendMemory = Share{"blocked sends of up to 2 MiB", 128 << 20, shrinks, ""}
-	BlockedMemory     = Share{"requests behind blocked sends", 128 << 20, shrinks, ""}
-	StateMemory       = Share{"sessions, transaction ids and cached names beyond 64 KiB for each connection", 96 << 20, shrinks | grows, ""}
-	UnwrittenMemory   = Share{"deliveries not yet written, beyond 16 KiB and one message for each connection", 32 << 20, shrinks | grows, ""}
-	DeliveryMemory    = Share{"unacknowledged or suspended deliveries, for each connection", 128 << 20, shrinks, ""}
-	UnsettledMemory   = Share{"unsettled non-persistent deliveries, for each AMQP connection", 64 << 20, shrinks, ""}
-	HandoverMemory    = Share{"non-persistent messages in a planned transfer", 64 << 20, shrinks, "usage.handoverLimit"}
-	SelectorMemory    = Share{"cached selectors", 32 << 20, shrinks, ""}
-	WillMemory        = Share{"delayed wills", 32 << 20, shrinks, ""}
-	ChartMemory       = Share{"history of queues for the console", 23 << 20, shrinks, ""}
-	TapMemory         = Share{"messages that taps have not yet printed", 64 << 20, shrinks, ""}
-	AdvisoryMemory    = Share{"forwarded advisories that wait for space", 8 << 20, shrinks, ""}
-	PermissionMemory  = Share{"cached permissions", 4 << 20, fixed, ""}
-	AppendMemory      = Share{"unsent log entries, for each other node", 64 << 20, shrinks, ""}
-	BulkMemory        = Share{"unsent repairs and statistics, for each other node", 16 << 20, fixed, ""}
-	BridgeMemory      = Share{"messages that return to ActiveMQ, for each bridge", 16 << 20, fixed, ""}
+	ChartMemory      = Share{"history of queues for the console", 23 << 20, shrinks, ""}
+	PermissionMemory = Share{"cached permissions", 4 << 20, fixed, ""}
+	AppendMemory     = Share{"unsent log entries, for each other node", 64 << 20, shrinks, ""}
+	BulkMemory       = Share{"unsent repairs and statistics, for each other node", 16 << 20, fixed, ""}
 
-	// OneMessage is not set aside either; see LargestFrame. The store accepts no body above its Base.
+	TransactionMemory = Share{"one transaction", 128 << 20, shrinks, "usage.transactionLimit"}
+	HandoverMemory    = Share{"non-persistent messages in a planned transfer", 64 << 20, shrinks, "usage.handoverLimit"}
+
+	// The store accepts no body above the Base of OneMessage; see LargestFrame.
 	OneMessage = Share{"one message from a client", 100 << 20, shrinks | grows, ""}
 
 	// Every node must be able to inflate and recode the largest text; see Conversion.
@@ -74,14 +60,11 @@ var Buffers = []Share{
 	GenerationMemory, MemTableMemory, BlockMemory, SpillMemory, TraceMemory,
 }
 
-// Ceilings are the shares for what clients create or keep open. Nothing is set aside for them: a
-// typical node uses a small part of each, and dividing the memory among them would refuse workloads
-// that need much of only one.
-var Ceilings = []Share{
-	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
-	StateMemory, UnwrittenMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
-	TapMemory, AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
-}
+// Reserves are the shares of the node's own work, which clients cannot enlarge. They are rarely full.
+var Reserves = []Share{ChartMemory, PermissionMemory, AppendMemory, BulkMemory}
+
+// Sizes are the shares that limit one piece of work. Nothing is set aside for them.
+var Sizes = []Share{TransactionMemory, HandoverMemory, ConversionMemory, HeaderMemory}
 
 // Of returns the share in bytes for a node with the given broker.memory. 0 means BaseMemory. The
 // result is a whole number of MiB, and at least one.
@@ -136,23 +119,8 @@ func Conversion(memory, largest int64) int64 {
 // generation are still in LogMemory when the store writes them.
 func GenerationLog(memory int64) int64 { return (LogMemory.Of(memory) * 6 / 5) &^ (1<<20 - 1) }
 
-// OpenTransactionsFactor limits all open transactions to this multiple of the limit for one.
-const OpenTransactionsFactor = 4
-
-// OpenTransactions returns the limit on the bytes of all open transactions, given the limit for one
-// and the size of TransactionMemory.
-func OpenTransactions(one, share int64) int64 {
-	return max(one, min(OpenTransactionsFactor*one, share))
-}
-
 // proportion converts a figure for BaseMemory to one for the given memory.
 func proportion(n, memory int64) int64 { return n * (min(memory, 1<<50) >> 20) / (BaseMemory >> 20) }
-
-// ReserveDivisor defines a reserve of ObjectBytes/ReserveDivisor that is always available to
-// producers and consumers that use a single destination. Stored objects outlive the clients that
-// created them, so without the reserve they could use up ObjectBytes and prevent all clients from
-// receiving stored messages.
-const ReserveDivisor = 16
 
 // The memory of one object without its names and selectors, in bytes. The figures come from heap
 // profiles of `make suite NAME=limits`.
@@ -168,11 +136,11 @@ const (
 	RetainedBytes   = 160
 )
 
-// objectBytes returns the default of Quotas.ObjectBytes. For each limit that is configured above
-// its proportion of memory, objectBytes adds the memory of the additional objects, so that the configured limit
-// can be reached.
-func (q *Quotas) objectBytes(memory int64) int64 {
-	sum := ObjectMemory.Of(memory)
+// ExtraMemory returns the bytes that the budget of ClientMemory needs in addition, so that clients can reach the quotas and
+// the size of a transaction that are configured above their proportion of memory.
+func (q *Quotas) ExtraMemory(memory, transaction int64) int64 {
+	const names = 512 // bytes for the names of one object
+	var objects int64
 	for _, l := range []struct {
 		configured      int
 		standard, bytes int64
@@ -183,10 +151,11 @@ func (q *Quotas) objectBytes(memory int64) int64 {
 		{q.Producers, Producers, ProducerBytes},
 		{q.WildcardMatches, WildcardMatches, MatchBytes},
 	} {
-		const names = 512 // bytes for the names of one object
-		sum += max(int64(l.configured)-proportion(l.standard, memory), 0) * (l.bytes + names)
+		objects += max(int64(l.configured)-proportion(l.standard, memory), 0) * (l.bytes + names)
 	}
-	return sum
+	transaction = max(transaction-TransactionMemory.Of(memory), 0)
+	// Objects may take three quarters of the budget, and the deliveries that a transaction acknowledges about three sevenths.
+	return min(objects, 1<<48)*4/3 + min(transaction, 1<<48)*7/3
 }
 
 // NextBuffer returns the next size of a full buffer of have bytes, for a frame that has announced total

@@ -1,6 +1,9 @@
 package limits
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestSharesFitIntoTheMemory(t *testing.T) {
 	for memory := int64(64 << 20); memory <= 1<<40; memory += memory / 16 {
@@ -11,7 +14,7 @@ func TestSharesFitIntoTheMemory(t *testing.T) {
 		if sum > memory {
 			t.Errorf("the buffers take %d of %d bytes", sum, memory)
 		}
-		for _, s := range Ceilings {
+		for _, s := range slices.Concat(Reserves, Sizes) {
 			if n := s.Of(memory); n <= 0 || n > memory*3/4 && s != ConversionMemory {
 				t.Errorf("%s: %d of %d bytes", s.Use, n, memory)
 			}
@@ -21,10 +24,13 @@ func TestSharesFitIntoTheMemory(t *testing.T) {
 
 // The manual has the same table.
 func TestDefaultsFitIntoAContainer(t *testing.T) {
-	for _, c := range []struct{ granted, memory, frame int64 }{{256, 128, 8}, {512, 256, 16}, {768, 512, 57}, {1024, 682, 100}} {
+	for _, c := range []struct{ granted, memory, clients, frame int64 }{{256, 128, 70, 8}, {512, 256, 139, 16}, {768, 512, 256, 57}, {1024, 682, 426, 100}} {
 		memory := DefaultMemory(c.granted << 20)
 		if frame := LargestFrame(memory, c.granted<<20); memory>>20 != c.memory || frame != c.frame<<20 {
 			t.Errorf("%d MiB give broker.memory %d MiB, and messages of %d bytes", c.granted, memory>>20, frame)
+		}
+		if n := ClientMemory(memory, c.granted<<20) >> 20; n != c.clients {
+			t.Errorf("%d MiB give %d MiB for clients, want %d", c.granted, n, c.clients)
 		}
 	}
 	if n := LargestFrame(BaseMemory, 0); n != 100<<20 {
@@ -33,7 +39,9 @@ func TestDefaultsFitIntoAContainer(t *testing.T) {
 }
 
 func TestConfiguredQuotaCanBeReachedOnASmallNode(t *testing.T) {
-	if q := (Quotas{Destinations: 100_000}).WithDefaults(64 << 20); q.ObjectBytes < 100_000*QueueBytes {
-		t.Errorf("%d bytes are too few for the queues", q.ObjectBytes)
+	const memory = 64 << 20
+	q := Quotas{Destinations: 100_000}
+	if n := (memory + q.ExtraMemory(memory, 0)) / 4 * 3; n < 100_000*QueueBytes {
+		t.Errorf("%d bytes are too few for the queues", n)
 	}
 }

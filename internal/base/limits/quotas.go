@@ -42,12 +42,6 @@ type Quotas struct {
 	WildcardMatches int // destinations matched by all consumers whose destination name has wildcards or commas
 	UnusedTopics    int // topics that are kept although no subscriber names them explicitly
 
-	SessionBytes      int // memory for the state of persistent MQTT sessions
-	RetainedNameBytes int // names of the topics that have a retained message
-
-	ObjectBytes     int64 // memory of all these objects together
-	ConnectionBytes int64 // memory that only connections use; further connections count toward ObjectBytes
-
 	// These apply to a connection whose connector sets no limit.
 	ConnectionConsumers, ConnectionProducers int
 
@@ -59,16 +53,12 @@ type Quotas struct {
 func (q Quotas) WithDefaults(memory int64) Quotas {
 	memory = cmp.Or(memory, BaseMemory)
 	scaled := func(n int64) int { return int(min(proportion(n, max(memory, BaseMemory)), 1<<31-1)) }
-	q.ObjectBytes = cmp.Or(q.ObjectBytes, q.objectBytes(memory))
-	q.ConnectionBytes = cmp.Or(q.ConnectionBytes, ConnectionMemory.Of(memory))
 	q.Destinations = cmp.Or(q.Destinations, scaled(Destinations))
 	q.Durables = cmp.Or(q.Durables, scaled(Durables))
 	q.Consumers = cmp.Or(q.Consumers, scaled(Consumers))
 	q.Producers = cmp.Or(q.Producers, scaled(Producers))
 	q.WildcardMatches = cmp.Or(q.WildcardMatches, scaled(WildcardMatches))
 	q.UnusedTopics = cmp.Or(q.UnusedTopics, scaled(UnusedTopics))
-	q.SessionBytes = cmp.Or(q.SessionBytes, int(min(SessionMemory.Of(memory), 1<<31-1)))
-	q.RetainedNameBytes = cmp.Or(q.RetainedNameBytes, int(min(RetainedMemory.Of(memory), 1<<31-1)))
 	q.ConnectionConsumers = cmp.Or(q.ConnectionConsumers, scaled(ConnectionConsumers))
 	q.ConnectionProducers = cmp.Or(q.ConnectionProducers, scaled(ConnectionProducers))
 	return q

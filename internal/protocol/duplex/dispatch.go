@@ -113,7 +113,7 @@ func (t *Turns) admit(n int64, first bool) (charged int64, ok bool) {
 		a.Force(n)
 		return n, true
 	default:
-		return n, a.Take(n)
+		return n, a.TakeSpare(n)
 	}
 }
 

@@ -65,7 +65,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 				left++
 			}
 		}()
-		if synctest.Wait(); left < sharedLimit/Waiting/2 || left > sharedLimit/Waiting {
+		if synctest.Wait(); left < sharedLimit/Waiting/7 || left > sharedLimit/Waiting/5 {
 			t.Errorf("%d MB were queued behind a blocked request", left)
 		}
 		for range sharedLimit / 8 / Waiting {
@@ -91,11 +91,11 @@ func TestSharedLimitIsReleased(t *testing.T) {
 		large, small, _ := blockedConns(t)
 		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		wait(large, 1)
-		wait(large, sharedLimit/2)
+		wait(large, sharedLimit/6)
 		wait(small, 1)
 		queued := make(chan struct{})
 		go func() {
-			wait(small, sharedLimit/2)
+			wait(small, sharedLimit/6)
 			close(queued)
 		}()
 		synctest.Wait()

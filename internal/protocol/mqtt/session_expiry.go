@@ -190,7 +190,7 @@ func emptySessionNotes(s session.Session, notes []string) []string {
 }
 
 // noteWeight returns how much notes count toward maxOfflineNotes. Long client IDs count more, so
-// that abandoned sessions cannot use up limits.SessionMemory.
+// that abandoned sessions cannot use up the memory for objects.
 func noteWeight(client string, notes []string) int { return len(notes) * (1 + len(client)/256) }
 
 // evict deletes one kind of notes for the clients that have been offline longest, until the total
