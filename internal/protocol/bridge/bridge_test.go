@@ -365,6 +365,19 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
+func TestFetchedMessageIsTooLong(t *testing.T) {
+	t.Parallel()
+	l := link{start(t, "source"), startSmall(t, "target", 0, 10_000), true}
+	l.up()
+	here := l.source.client()
+	l.source.send(here, "/queue/q", "1", string(make([]byte, 20_000)), "2")
+	l.target.receive(l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"}), "1", "2")
+	dead := l.source.consume(here, client.Spec{Destination: "/queue/ActiveMQ.DLQ"})
+	if d, err := dead.Receive(l.source.ctx()); err != nil || len(d.Body) != 20_000 {
+		t.Errorf("the dead letter: %v, %v", d, err)
+	}
+}
+
 // A source without a scheduler accepts any schedule.
 func TestScheduleThatTheTargetRefuses(t *testing.T) {
 	t.Parallel()

@@ -344,7 +344,7 @@ func (f *flow) settled(p *transfer, err error) {
 		if d.delay != 0 {
 			d.delay, f.mu.problem = 0, ""
 		}
-	case p.isPermanent(err):
+	case p.isPermanent(err), f.inward && isOversized(err):
 		f.reportProblemLocked("message " + p.id.String() + " is dead-lettered: " + err.Error())
 		p.undelivered = err
 		f.consume(p)
@@ -380,6 +380,12 @@ func (f *flow) consume(p *transfer) {
 		ackType = wire.AckUnmatched
 	}
 	f.acknowledge(f.from, p.consumer, p.dest, p.id, ackType, p.undelivered)
+}
+
+// isOversized reports whether Quorate has refused a message for the size of its body. No frame limit stops a fetched message earlier.
+func isOversized(err error) bool {
+	refused, ok := errors.AsType[*peer.Refused](err)
+	return ok && strings.Contains(refused.Message, wording.MessageLimit)
 }
 
 // refusedSchedule matches Quorate's error for an invalid schedule, which a source without a scheduler does not check.
