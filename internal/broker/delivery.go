@@ -45,11 +45,6 @@ type Dispatch interface {
 	// Outlet must still call Written.
 	Suspend()
 
-	// Retained returns the bytes of the message that stay in memory until the delivery is acknowledged.
-	// It is 0 for a message that the broker can read from the store again. The Outlet calls it before it
-	// clears Message.
-	Retained() int
-
 	// Pin exempts a stored message from expiry in its queue, also after a failover. It does not
 	// block. done is called when the log has the pin, and must not block.
 	Pin(done func(error))

@@ -164,7 +164,7 @@ var usageKeys = []Key{
 		Doc: "`usage.temp` as a percentage of the disk that holds the store."},
 	{Name: "usage.transactionLimit", Flag: "transaction-limit", Env: "QUORATE_TRANSACTION_LIMIT", XML: []string{pathUsage + "@transactionLimit"},
 		Type: "size", Default: "128 mb", set: size(func(t *target) *int64 { return &t.cfg.Usage.Transaction }, mib, 256*mib),
-		Doc: "Maximum size of a transaction, including its messages and acknowledgements. A transaction is held in memory until it commits.  Quorate only."},
+		Doc: "Maximum size of a transaction, including its messages and acknowledgements. A transaction is held in memory until it commits. Quorate only."},
 	{Name: "usage.handoverLimit", Flag: "handover-limit", Env: "QUORATE_HANDOVER_LIMIT", XML: []string{pathUsage + "@handoverLimit"},
 		Type: "size", Default: "64 mb", set: size(func(t *target) *int64 { return &t.cfg.Usage.Handover }, 0, gib),
 		Doc: "Maximum size of the non-persistent messages that a planned transfer passes to the next master. A transfer that would exceed the limit is refused. A forced transfer or a stop of the node discards and reports the excess. Messages that arrive during a transfer can exceed the limit. The messages travel through the log while no client is served, and both masters need about twice this much memory. Quorate only."},

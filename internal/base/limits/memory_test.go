@@ -24,7 +24,7 @@ func TestSharesFitIntoTheMemory(t *testing.T) {
 
 // The manual has the same table.
 func TestDefaultsFitIntoAContainer(t *testing.T) {
-	for _, c := range []struct{ granted, memory, clients, frame int64 }{{256, 128, 70, 8}, {512, 256, 139, 16}, {768, 512, 256, 57}, {1024, 682, 426, 100}} {
+	for _, c := range []struct{ granted, memory, clients, frame int64 }{{256, 128, 71, 8}, {512, 256, 140, 16}, {768, 512, 256, 57}, {1024, 682, 426, 100}} {
 		memory := DefaultMemory(c.granted << 20)
 		if frame := LargestFrame(memory, c.granted<<20); memory>>20 != c.memory || frame != c.frame<<20 {
 			t.Errorf("%d MiB give broker.memory %d MiB, and messages of %d bytes", c.granted, memory>>20, frame)

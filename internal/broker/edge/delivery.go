@@ -21,13 +21,6 @@ func (d *delivery) sub() *subscription { return d.Sub.(*subscription) }
 func (d *delivery) Number() (queue, number uint64)         { return d.origin.Number(false) }
 func (d *delivery) VolatileNumber() (queue, number uint64) { return d.origin.Number(true) }
 
-func (d *delivery) Retained() int {
-	if d.origin.Has(relaywire.DeliveryRetained) {
-		return d.Message.Size()
-	}
-	return 0
-}
-
 // appendClaim adds the claim of an outstanding delivery to an encoded list.
 func (d *delivery) appendClaim(b []byte, weak bool) []byte {
 	c := relaywire.Claim{Origin: d.origin, ID: d.ID, Count: d.Count, Dest: d.Destination}

@@ -321,7 +321,7 @@ func (d *delivery) origin() relaywire.Origin {
 		return relaywire.Origin{Flags: relaywire.DeliveryVolatile | relaywire.DeliveryHoldsCredit}
 	}
 	o := relaywire.Origin{Queue: uint64(d.source.box.id), Place: d.entry.Place}
-	o.Flags = relaywire.FlagIf(d.entry.Volatile, relaywire.DeliveryVolatile) | relaywire.FlagIf(d.credited, relaywire.DeliveryHoldsCredit) | relaywire.FlagIf(d.Retained() > 0, relaywire.DeliveryRetained)
+	o.Flags = relaywire.FlagIf(d.entry.Volatile, relaywire.DeliveryVolatile) | relaywire.FlagIf(d.credited, relaywire.DeliveryHoldsCredit)
 	if !d.source.box.dest.Kind.IsTopic() {
 		o.Flags |= relaywire.FlagIf(d.entry.Group != "", relaywire.DeliveryGrouped) | relaywire.FlagIf(d.exclusive, relaywire.DeliveryExclusive)
 	}

@@ -183,13 +183,6 @@ func (d *delivery) Suspend() {
 	}
 }
 
-func (d *delivery) Retained() int {
-	if d.source == nil || !d.entry.Volatile && !d.source.box.policy().Advise.Consumed {
-		return 0
-	}
-	return d.Message.Size()
-}
-
 func (s *subscription) Withdraw(id uint64) {
 	var tx *transaction
 	s.Mu.Lock()

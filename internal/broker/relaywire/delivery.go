@@ -33,15 +33,15 @@ const (
 	DeliveryPinned
 	DeliveryVolatile    // the message is not in the store
 	DeliveryHoldsCredit // the delivery counts against the prefetch
-	DeliveryRetained    // the master keeps the message in memory until it is acknowledged
-	DeliveryElsewhere   // the destination differs from that of the message, and is in the frame
-	DeliveryEvent       // the message is an advisory, and its event is in the frame
-	DeliveryCounted     // in a claim: the delivery has the result Retrying
-	DeliveryKept        // in a claim: the delivery has the result Kept
-	DeliveryWeak        // in a claim: the previous master may have requeued the message
-	DeliveryGrouped     // the consumer owns the message's group, until a message closes it
-	DeliveryExclusive   // the consumer is the active exclusive consumer of the queue
-	DeliveryAsSent      // the client sees the destination of the message instead of the queue
+	_
+	DeliveryElsewhere // the destination differs from that of the message, and is in the frame
+	DeliveryEvent     // the message is an advisory, and its event is in the frame
+	DeliveryCounted   // in a claim: the delivery has the result Retrying
+	DeliveryKept      // in a claim: the delivery has the result Kept
+	DeliveryWeak      // in a claim: the previous master may have requeued the message
+	DeliveryGrouped   // the consumer owns the message's group, until a message closes it
+	DeliveryExclusive // the consumer is the active exclusive consumer of the queue
+	DeliveryAsSent    // the client sees the destination of the message instead of the queue
 )
 
 // An Origin is the location of a delivered message on the master.
