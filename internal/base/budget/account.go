@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A Use is a purpose for which memory is taken. It only labels the memory: no Use has a limit of its own.
+// A Use is a purpose for which memory is taken. It labels the memory, and decides what counts as free.
 type Use uint8
 
 // The uses.
@@ -29,16 +29,15 @@ func (u Use) String() string { return useNames[u] }
 // others. Under pressure, the limit falls until it stops those that hold the most, while smaller ones still find room.
 const heldPerFree = 3
 
-// floorDivisor gives the part of the budget that requests, deliveries and transactions leave free. They have so many holders
+// floorDivisor gives the part of the budget that deliveries and transactions leave free. They have so many holders
 // that they would otherwise take everything, and no consumer or operator could connect.
 const floorDivisor = 8
 
 // An Account is the memory of one holder, such as a connection. It is safe for concurrent use. A nil Account has no limit.
 type Account struct {
-	b     *Budget
-	use   Use
-	floor int64 // bytes that do not count as free
-	held  atomic.Int64
+	b    *Budget
+	use  Use
+	held atomic.Int64
 }
 
 // Account returns an empty account. It needs no closing, but its holder must give back what it has taken. A nil Budget returns nil.
@@ -46,11 +45,21 @@ func (b *Budget) Account(u Use) *Account {
 	if b == nil {
 		return nil
 	}
-	a := &Account{b: b, use: u}
-	if u <= Transactions {
-		a.floor = b.size / floorDivisor
+	return &Account{b: b, use: u}
+}
+
+// room returns the memory that counts as free for the account once it has taken n more bytes. All requests together get at
+// most as much as stays free, because blocked sends keep their memory until consumers have made space.
+func (a *Account) room(n int64) int64 {
+	free := a.b.free.Load() - n
+	switch a.use {
+	case Requests:
+		return (free - a.b.Used(Requests) - n) / 2
+	case Deliveries, Transactions:
+		return free - a.b.size/floorDivisor
+	default:
+		return free
 	}
-	return a
 }
 
 // Take adds n bytes if the account may hold that much, and reports whether it did.
@@ -58,17 +67,22 @@ func (a *Account) Take(n int64) bool {
 	if a == nil {
 		return true
 	}
-	if held, free := a.add(n); held > heldPerFree*free {
+	if a.add(n) > heldPerFree*a.room(0) {
 		a.add(-n)
 		return false
 	}
 	return true
 }
 
-// TakeSpare is Take for a holder that may keep the memory for long, and can wait instead. It gets a quarter as much as stays
-// free, so the first such holders cannot take the room of later ones.
+// TakeSpare is Take for a holder that may keep the memory for long, and can wait instead. It succeeds only while its use has
+// less than a quarter of the available memory. Beyond FreeInput, one holder gets at most a tenth, and later ones get less.
 func (a *Account) TakeSpare(n int64) bool {
-	return a == nil || 4*(a.held.Load()+n) <= a.b.free.Load()-a.floor-n && a.Take(n)
+	if a == nil {
+		return true
+	}
+	held, all, free := a.held.Load()+n, a.b.Used(a.use)+n, a.b.free.Load()-n
+	spare := 3*all <= free && (held <= FreeInput || 4*held <= free-5*all)
+	return spare && a.Take(n)
 }
 
 // Force adds n bytes that exist already or must not be refused. A holder that is then Full must stop growing.
@@ -81,9 +95,10 @@ func (a *Account) Force(n int64) {
 // Give returns n bytes.
 func (a *Account) Give(n int64) { a.Force(-n) }
 
-func (a *Account) add(n int64) (held, free int64) {
+func (a *Account) add(n int64) (held int64) {
 	a.b.used[a.use].Add(n)
-	return a.held.Add(n), a.b.free.Add(-n) - a.floor
+	a.b.free.Add(-n)
+	return a.held.Add(n)
 }
 
 // Held returns the bytes of the account.
@@ -96,7 +111,7 @@ func (a *Account) Held() int64 {
 
 // Fits reports whether Take would now succeed.
 func (a *Account) Fits(n int64) bool {
-	return a == nil || a.held.Load()+n <= heldPerFree*(a.b.free.Load()-a.floor-n)
+	return a == nil || a.held.Load()+n <= heldPerFree*a.room(n)
 }
 
 // Full reports whether the account has reached its limit.

@@ -26,6 +26,9 @@ func (b *Broker) CheckEmpty() error {
 	if n := ms.cfg.Limits.Budget.Used(budget.Transactions) - ms.branches.memory.account.Held(); n != 0 {
 		return fmt.Errorf("the open transactions have %d bytes", n)
 	}
+	if n := ms.cfg.Limits.Budget.Used(budget.Deliveries); n != 0 {
+		return fmt.Errorf("the deliveries have %d bytes", n)
+	}
 	return nil
 }
 

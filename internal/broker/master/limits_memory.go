@@ -59,6 +59,18 @@ func (m *termMemory) close() {
 	}
 }
 
+// returnMemory follows the end of the term. A relayed connection is not closed then, because it continues at the next master.
+func (c *localConn) returnMemory() {
+	if !c.relayed() {
+		return
+	}
+	c.room.Close()
+	for _, t := range c.transactions() {
+		g, _ := t.take()
+		c.txMemory.Give(g.memory)
+	}
+}
+
 // capacity returns the limit of the account on an otherwise idle node.
 func (a *sharedAccount) capacity() int64 { return a.memory.budget.Size() * a.part / 100 }
 

@@ -203,7 +203,10 @@ func TestUnacknowledgedDeliveriesPauseTheirConsumer(t *testing.T) {
 		const size, depth = 2 << 20, 3000
 		r, q := budgetRig(t, size), queueNamed("q")
 		c := r.connect("c")
-		c.subscribe(broker.Spec{Destination: q, Prefetch: depth})
+		s := c.subscribe(broker.Spec{Destination: q, Prefetch: depth})
+		s.Mu.Lock()
+		s.countUnacked(freeUnacked)
+		s.Mu.Unlock()
 		c.sends(q, 1, depth)
 		synctest.Wait()
 		var held []*broker.Delivery
@@ -224,18 +227,22 @@ func TestUnacknowledgedDeliveriesPauseTheirConsumer(t *testing.T) {
 	})
 }
 
-// The prefetches of ordinary consumers can add up to more than the budget.
-func TestManyPrefetchesLeaveRoom(t *testing.T) {
+// A DUPS_OK subscriber acknowledges only after two thirds of its prefetch, whatever the other subscribers hold.
+func TestBatchesOfAcknowledgementsCanComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const size, consumers, prefetch = 8 << 20, 50, 500
+		const size, consumers, batch = 8 << 20, 50, 500
 		r := budgetRig(t, size)
+		var all []*client
 		for range consumers {
-			r.connect("").subscribe(broker.Spec{Destination: topicNamed("t"), Prefetch: prefetch})
+			c := r.connect("")
+			c.subscribe(broker.Spec{Destination: topicNamed("t"), Prefetch: batch})
+			all = append(all, c)
 		}
-		r.connect("").sends(topicNamed("t"), 1, prefetch)
-		synctest.Wait()
-		if used := r.usedMemory(); used < size/4 || used > size*15/16 {
-			t.Errorf("%d of %d bytes are used", used, size)
+		r.connect("").sends(topicNamed("t"), 1, batch)
+		for _, c := range all {
+			for i := range batch {
+				c.expect(fmt.Sprint(i + 1))
+			}
 		}
 		r.connect("new").subscribe(broker.Spec{Destination: queueNamed("new")})
 	})
@@ -249,20 +256,16 @@ func TestConsumerGoesOnWithoutFreeMemory(t *testing.T) {
 		for i := range depth {
 			c.send(&message.Message{ID: fmt.Sprint(i), Destination: q, Persistent: true, Body: fmt.Append(nil, i, padding)}, nil)
 		}
-		giveBack := r.exhaust()
+		defer r.exhaust()()
 		s := r.connectSocket()
 		s.subscribe(broker.Spec{Destination: q, Prefetch: depth})
-		for i := range depth / 2 {
+		for i := range depth {
 			tx, err := s.c.Begin()
 			r.must(err)
 			d := s.expect(fmt.Sprint(i, padding))[0]
-			s.nothing(r)
 			r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
 			r.must(wait(t, tx.Commit))
 		}
-		s.expect(fmt.Sprint(depth/2, padding))
-		giveBack()
-		s.expect(fmt.Sprint(depth/2+1, padding), fmt.Sprint(depth/2+2, padding))
 	})
 }
 

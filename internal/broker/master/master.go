@@ -183,6 +183,9 @@ func (ms *master) stop(err error) {
 	ms.abort(err)
 	ms.relays.served.Wait()
 	ms.wg.Wait()
+	for _, c := range ms.conns.list() {
+		c.returnMemory()
+	}
 	ms.memory.close()
 	ms.accounts.log.Close()
 	if ms.cfg.Spill != nil {

@@ -11,6 +11,13 @@ import (
 // as delivered, and any client can ask for a huge prefetch. The connection therefore pays for them, and dispatch pauses
 // for the consumers that hold the most.
 
+// freeUnacked is how many bytes of each consumer's unacknowledged deliveries need no payment. It covers the largest default
+// prefetch, because a consumer that acknowledges in batches would wait for ever if its dispatch paused within a batch.
+const freeUnacked = 32768 * ackBytes
+
+// paidUnacked returns the bytes of the unacknowledged deliveries for which the connection pays. Mu is held.
+func (s *subscription) paidUnacked() int64 { return max(s.unackedBytes-freeUnacked, 0) }
+
 // cost returns the memory of an unacknowledged delivery, in bytes.
 func (d *delivery) cost() int64 { return ackBytes + int64(d.kilobytes)<<10 }
 
@@ -20,19 +27,19 @@ func (s *subscription) countUnacked(bytes int64) {
 	if bytes < 0 {
 		s.conn.search.noteSettled()
 	}
-	if s.unackedBytes += bytes; s.room == nil {
+	before := s.paidUnacked()
+	if s.unackedBytes += bytes; s.room == nil || s.paidUnacked() == before {
 		return
 	}
-	s.room.CountUnacked(s.unackedBytes-bytes, s.unackedBytes)
+	s.room.CountUnacked(before, s.paidUnacked())
 	if (bytes > 0 || s.room.Paused()) && s.reviewPause() {
 		s.conn.master.wg.Go(s.reopened) // in a new goroutine, because it takes Mu
 	}
 }
 
-// reviewPause pauses or resumes the dispatch, and reports whether the caller must call reopened. A consumer without an
-// unacknowledged delivery is never paused. Mu is held.
+// reviewPause pauses or resumes the dispatch, and reports whether the caller must call reopened. Mu is held.
 func (s *subscription) reviewPause() (resumed bool) {
-	was, pauses := s.room.Paused(), s.unackedBytes > 0 && !s.room.MayHold(s.unackedBytes)
+	was, pauses := s.room.Paused(), s.paidUnacked() > 0 && !s.room.MayHold(s.paidUnacked())
 	if pauses != was {
 		s.room.Pause(pauses)
 	}

@@ -10,7 +10,7 @@ import (
 
 // Deliveries pays for the deliveries of all byte budgets with the node's memory. It is safe for concurrent use.
 //
-// Ordinary consumers fill their sockets and their prefetch, and enough of them would use up any amount of memory. Both only
+// Consumers fill their sockets and their prefetch, and enough of them would use up any amount of memory. Both only
 // speed up the dispatch, so they yield long before the node has to refuse something: see Limit and MayHold.
 type Deliveries struct {
 	budget    *budget.Budget

@@ -65,10 +65,10 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 				left++
 			}
 		}()
-		if synctest.Wait(); left < sharedLimit/Waiting/7 || left > sharedLimit/Waiting/5 {
+		if synctest.Wait(); left < sharedLimit/Waiting/12 || left > sharedLimit/Waiting/10 {
 			t.Errorf("%d MB were queued behind a blocked request", left)
 		}
-		for range sharedLimit / 8 / Waiting {
+		for range sharedLimit / 32 / Waiting {
 			wait(small, Waiting) // blocks forever if the other connection has taken all the shared space
 		}
 		large.End(nil)
@@ -91,11 +91,11 @@ func TestSharedLimitIsReleased(t *testing.T) {
 		large, small, _ := blockedConns(t)
 		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		wait(large, 1)
-		wait(large, sharedLimit/6)
+		wait(large, sharedLimit/11)
 		wait(small, 1)
 		queued := make(chan struct{})
 		go func() {
-			wait(small, sharedLimit/6)
+			wait(small, sharedLimit/11)
 			close(queued)
 		}()
 		synctest.Wait()
@@ -164,7 +164,7 @@ func TestKeepLeavesSpaceForOtherConnections(t *testing.T) {
 			}
 			got = append(got, mib)
 		}
-		if want := []int{84, 21, 5}; !slices.Equal(got, want) {
+		if want := []int{48, 12, 3}; !slices.Equal(got, want) {
 			t.Errorf("the connections may keep %v MiB, want %v", got, want)
 		}
 	})

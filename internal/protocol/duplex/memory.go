@@ -256,7 +256,7 @@ func (c *Conn[T]) releaseMemory() {
 	for _, h := range append(m.output, m.input) {
 		h.Release()
 	}
-	c.chargeInput(0)
-	state := m.state.Load()
-	state.Give(state.Held())
+	for _, a := range []*budget.Account{m.state.Load(), c.Turns.account.Load()} {
+		a.Give(a.Held())
+	}
 }

@@ -86,7 +86,7 @@ func keptObjects(t *testing.T) []keptObject {
 	}
 }
 
-// With a budget of 1 MiB, one connection may keep two thirds of it.
+// With a budget of 2 MiB, one connection may keep three eighths of it.
 func TestKeptObjectsShareOneLimit(t *testing.T) {
 	for _, p := range protocols(t) {
 		for _, c := range keptObjects(t) {
@@ -97,7 +97,7 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 				c.login = p.login
 			}
 			solo.Run(t, c.name, func(t *testing.T) {
-				n := solo.Start(t, master.Config{Limits: master.Limits{Budget: budget.NewOfSize(3<<20, 1<<20)}})
+				n := solo.Start(t, master.Config{Limits: master.Limits{Budget: budget.NewOfSize(3<<20, 2<<20)}})
 				// accepted returns how many requests a new connection sends before its refusal.
 				accepted := func(most int, requests ...func(int) []byte) (i int) {
 					server, client := connect()

@@ -195,7 +195,7 @@ func TestSendsPassALimitOnlyIfTheyBlockTheirOwnAcknowledgements(t *testing.T) {
 			forFloodingProtocols(t, func(t *testing.T, p protocol) {
 				f := startFlooder(t, p, c.consumes)
 				f.flood(t, c.messages, nil)
-				time.Sleep(time.Minute)
+				time.Sleep(3 * time.Minute)
 				if pending := f.queue().Balance.Pending; (pending > 2) != c.passes || c.passes && !f.written.Load() {
 					t.Errorf("%d messages are pending; all input is read: %t", pending, f.written.Load())
 				}
