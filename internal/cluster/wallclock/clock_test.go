@@ -55,7 +55,7 @@ func (c cluster) run(d time.Duration) (anyWrong bool) {
 // want checks the result of Compare, and how far Now is from the true time.
 func (n *node) want(t *testing.T, ahead, off time.Duration) {
 	t.Helper()
-	if got := n.Now().Sub(time.Now()); n.ahead != ahead || got != off {
+	if got := time.Until(n.Now()); n.ahead != ahead || got != off {
 		t.Errorf("a clock with a skew of %v is reported %v ahead and tells a time %v off, want %v and %v", n.skew, n.ahead, got, ahead, off)
 	}
 }
