@@ -133,9 +133,9 @@ func (t *table) printSummary() {
 		}
 	}
 	list("Cells in which both brokers are bad", t.bothBad)
-	list("Known differences", t.known)
+	list("Cells that are worse than ActiveMQ's for a known reason", t.known)
 	if len(t.known) > 0 {
 		fmt.Println(knownReason)
 	}
-	list("Cells that are worse than ActiveMQ's", t.worse)
+	list("Cells that are worse than ActiveMQ's for another reason", t.worse)
 }
