@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -128,14 +127,8 @@ func (n *node) reportPeak(step string) {
 	}
 }
 
-// startConfined starts a node with default settings through the command in QUORATE_CONFINE, which must set a memory limit of
-// memoryCap and then execute its arguments. Without that command, the node gets the settings that it would derive from the limit.
+// startConfined starts a node with default settings in a control group with a memory limit of memoryCap.
 func startConfined(t *testing.T) *node {
-	if confine := strings.Fields(os.Getenv("QUORATE_CONFINE")); len(confine) > 0 {
-		return startWith(t, func(args []string) []string { return append(confine, args...) }, "")
-	}
-	t.Log("QUORATE_CONFINE is not set, so the kernel does not enforce the limit")
-	return startWith(t, func(args []string) []string {
-		return append(args, "--memory", fmt.Sprint(limits.DefaultMemory(memoryCap)))
-	}, fmt.Sprint("?wireFormat.maxFrameSize=", containerFrame))
+	group := newControlGroup(t, memoryCap)
+	return startWith(t, func(args []string) []string { return append(group.prefix(), args...) }, "")
 }
