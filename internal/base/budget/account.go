@@ -85,7 +85,7 @@ func (a *Account) TakeSpare(n int64) bool {
 	return spare && a.Take(n)
 }
 
-// Force adds n bytes that exist already or must not be refused. A holder that is then Full must stop growing.
+// Force adds n bytes that exist already or must not be refused. A holder that is then at its limit must stop growing.
 func (a *Account) Force(n int64) {
 	if a != nil {
 		a.add(n)
@@ -114,23 +114,8 @@ func (a *Account) Fits(n int64) bool {
 	return a == nil || a.held.Load()+n <= heldPerFree*a.room(n)
 }
 
-// Full reports whether the account has reached its limit.
-func (a *Account) Full() bool { return !a.Fits(1) }
-
-// Await takes n bytes as soon as it can, and reports false if cancel is closed first. It polls, because waking every
-// waiter whenever memory is returned would cost more. n may never fit, so the caller needs a time limit.
-func (a *Account) Await(n int64, cancel <-chan struct{}) bool {
-	for pause := time.Millisecond; !a.Take(n); pause = min(2*pause, LongestPoll) {
-		select {
-		case <-time.After(pause):
-		case <-cancel:
-			return false
-		}
-	}
-	return true
-}
-
-// LongestPoll is the longest time between two checks of a holder that waits for memory.
+// LongestPoll is the longest time between two checks of a holder that waits for memory. Holders poll, because waking
+// all of them whenever memory is returned would cost more.
 const LongestPoll = 250 * time.Millisecond
 
 // Shortage returns the reason for refusing what does not fit into the account.

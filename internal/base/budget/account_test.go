@@ -1,10 +1,6 @@
 package budget
 
-import (
-	"testing"
-	"testing/synctest"
-	"time"
-)
+import "testing"
 
 // fill lets each account take step bytes in turn, until none can.
 func fill(all []*Account, step int64) {
@@ -28,7 +24,7 @@ func TestAccountsStayWithinTheBudgetAndLeaveRoom(t *testing.T) {
 		if want := b.Size() / 8 * 7 * 3 * int64(holders) / (3*int64(holders) + 1); used > want || used < want*99/100 {
 			t.Errorf("%d holders have %d bytes, want %d", holders, used, want)
 		}
-		if !all[0].Full() && all[0].Fits(1<<10) || !b.Account(Transactions).Take(each/5) {
+		if all[0].Fits(1<<10) || !b.Account(Transactions).Take(each/5) {
 			t.Errorf("with %d holders, a large one can grow, or a small one cannot", holders)
 		}
 	}
@@ -52,19 +48,4 @@ func TestBlockedSendsLeaveHalfOfTheMemory(t *testing.T) {
 	if fill(all, 1<<10); b.Used(Requests) > b.Size()/2 || !b.Account(Deliveries).Take(b.Size()/4) {
 		t.Errorf("the requests have %d bytes, and leave no room for deliveries", b.Used(Requests))
 	}
-}
-
-func TestAwaitEndsWithMemoryOrCancel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b, canceled := New(100), make(chan struct{})
-		other, a := b.Account(Objects), b.Account(Requests)
-		other.Force(100)
-		if close(canceled); a.Await(10, canceled) {
-			t.Error("a full budget has given memory")
-		}
-		time.AfterFunc(time.Hour, func() { other.Give(100) })
-		if !a.Await(10, nil) || a.Held() != 10 {
-			t.Errorf("the account holds %d bytes, want 10", a.Held())
-		}
-	})
 }
