@@ -134,7 +134,8 @@ func (c *line) windowFull(n int) <-chan struct{} {
 	e := c.ec.e
 	fits := c.sendBytes+n <= lineWindow && e.windowHas(n)
 	affordable := n <= smallSend || e.excess == 0 || c.ec.account.Fits(relayedCopies*int64(n))
-	if fits || c.sendBytes == 0 && (e.windowHas(n) || affordable) {
+	passesAlone := c.sendBytes == 0 && (e.windowHas(n) || affordable)
+	if fits || passesAlone {
 		return nil
 	}
 	if c.space == nil {

@@ -45,7 +45,7 @@ func (c *localConn) detachedKey() detachedKey {
 }
 
 // detachedID is what a subscription has in common with the one that continues it. A bridge numbers its subscriptions
-// anew on each connection. id is the ID of the subscription.
+// from the start on each connection. id is the ID of the subscription.
 func (c *localConn) detachedID(id string, spec *broker.Spec) string {
 	if c.Info().Via != "" {
 		return spec.Destination.String() + "\x00" + spec.Selector + "\x00" + spec.Queues
@@ -318,7 +318,8 @@ func (c *localConn) continuesDetached(spec *broker.Spec) bool {
 	c.master.registry.mu.RLock()
 	defer c.master.registry.mu.RUnlock()
 	old := c.detachedLocked(spec)
-	return old != nil && !old.conn.ofLostClientLocked() && !spec.IsDurable() && !spec.Browser
+	fromPlannedDisconnect := old != nil && !old.conn.ofLostClientLocked()
+	return fromPlannedDisconnect && !spec.IsDurable() && !spec.Browser
 }
 
 // inheritLocked moves the mailbox and the topics of a non-durable topic subscription to s. No

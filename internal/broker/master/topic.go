@@ -95,8 +95,10 @@ func (l *source) unfiltered() int {
 
 // accepts reports whether a message passes the selector and the noLocal flag of a non-durable subscription.
 func (l *source) accepts(m *message.Message, from *localConn) bool {
-	switch a, own := m.Attached.(*broker.Advisory); {
-	case !own && l.sub.steersBridge(), own && a.ForBridges && !l.sub.steersBridge():
+	a, isAdvisory := m.Attached.(*broker.Advisory)
+	if steers := l.sub.steersBridge(); steers && !isAdvisory {
+		return false
+	} else if onlyForBridges := isAdvisory && a.ForBridges; onlyForBridges && !steers {
 		return false
 	}
 	return (!l.sub.spec.NoLocal || !l.sub.conn.sameClient(from)) && selects(l.sub.selector, m)

@@ -99,7 +99,9 @@ func (m *Machine) noteAck(c *Consumer) {
 // after its probe, and c has not acknowledged the probe, the next probe is a batch.
 func (m *Machine) widenProbe(e *Entry, c *Consumer) {
 	hadProbe := e.lost != nil && e.lost.tried > 0
-	if oldest := c.loss.Oldest; hadProbe && oldest != nil && m.Probed(oldest) && e.Less(oldest.Place) {
+	oldest := c.loss.Oldest
+	holdsProbe := hadProbe && oldest != nil && m.Probed(oldest)
+	if holdsProbe && e.Less(oldest.Place) {
 		e.lost.batch, e.lost.dueAt = true, 0
 		e.lost.tried--
 	}

@@ -20,7 +20,9 @@ type clockReport struct {
 
 // observeClock passes a peer's Reading to the node's clock, unless the Reading may be outdated.
 func (n *Node) observeClock(id ID, r clockReport) {
-	if age := link.Now() - r.After; r.Millis == 0 || r.After != 0 && age >= 0 && age <= wallclock.MaxDelay {
+	age := link.Now() - r.After
+	recent := r.After != 0 && age >= 0 && age <= wallclock.MaxDelay
+	if r.Millis == 0 || recent {
 		n.cfg.Clock.Observe(uint64(id), r.Reading)
 	}
 }

@@ -264,7 +264,8 @@ func (k *consumer) requestMessages() (extra []*broker.Delivery) {
 		k.returning++
 		more = 0
 	}
-	if k.openEnded && k.outstanding > 0 && more >= k.outstanding && !k.draining {
+	coveredByOpenRequest := k.openEnded && k.outstanding > 0 && more >= k.outstanding
+	if coveredByOpenRequest && !k.draining {
 		k.extraCredit = more > k.outstanding // a new request would add to the deliveries already in transit
 		c.mu.Unlock()
 		return nil
