@@ -32,7 +32,7 @@ func (n *Node) openHistory() {
 		return
 	}
 	n.history = history.Open(n.historyDir(), n.store, history.Options{
-		FS: n.env.FS, Retention: n.cfg.Usage.History, Now: n.env.Now, Logger: n.log, Selector: master.CompileSelector, Peers: n.historyPeers,
+		FS: n.env.FS, Retention: n.cfg.Usage.History, Now: n.env.Now, Logger: n.log, Filter: master.HistoryFilter, Peers: n.historyPeers,
 	})
 }
 

@@ -174,7 +174,7 @@ func newRig(t testing.TB, change func(*Config)) *rig {
 	l := &singleLog{s: st, stop: make(chan struct{})}
 	l.in.init()
 	st.SetLog(l)
-	past := history.Open("history", st, history.Options{FS: memdisk.New(), Retention: 24 * time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Selector: CompileSelector})
+	past := history.Open("history", st, history.Options{FS: memdisk.New(), Retention: 24 * time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Filter: HistoryFilter})
 	past.SetLog(l)
 	l.wg.Go(l.run)
 	r := &rig{t: t, log: l, st: st}

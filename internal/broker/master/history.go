@@ -3,11 +3,15 @@ package master
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/trace"
+	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/storage/history"
@@ -46,20 +50,64 @@ func (t *historyTime) advance(now int64) int64 {
 	}
 }
 
-// CompileSelector implements history.Options.Selector.
-func CompileSelector(text string) (func(*message.Message) bool, error) {
-	sel, err := selector.Parse(text)
-	return func(m *message.Message) bool { return selects(sel, m) }, err
+// HistoryFilter implements history.Options.Filter. It selects as a Filter does among pending messages.
+func HistoryFilter(q *history.Query) (f history.Filter, err error) {
+	var sel *selector.Selector
+	if strings.TrimSpace(q.Selector) != "" {
+		if sel, err = selector.Parse(q.Selector); err != nil {
+			return f, err
+		}
+	}
+	if q.Text != "" {
+		f.Body = func(m *message.Message) bool { return payload.Contains(m, q.Text) }
+	}
+	byTopic, readdresses := q.Pattern.Kind == message.Topic, readsDestination(sel)
+	if byName := q.ID != "" || q.CorrelationID != ""; sel == nil && !byName && !byTopic {
+		return f, nil
+	}
+	f.Header = func(p *store.Holder, m *message.Message) bool {
+		switch {
+		case q.ID != "" && !trace.HasID(m, q.ID), q.CorrelationID != "" && m.CorrelationID != q.CorrelationID:
+			return false
+		case byTopic && !slices.ContainsFunc(pastTopics(p.Subscription, m), func(name string) bool { return reaches(q.Pattern.Name, name) }):
+			return false
+		case readdresses && p.Subscription == nil:
+			delivered := *m
+			delivered.Destination = asQueue(p.Name)
+			return selects(sel, &delivered)
+		}
+		return selects(sel, m)
+	}
+	return f, nil
+}
+
+// pastTopics returns the topics through which a message has reached a subscription, which may no longer exist.
+func pastTopics(sub *store.Subscription, m *message.Message) []string {
+	if !sub.IsInternal() && !hasWildcard(sub.Topic) && !strings.Contains(sub.Topic, ",") {
+		return []string{sub.Topic}
+	}
+	names := namedTopics(m)
+	switch {
+	case sub.IsInternal():
+		return retainingTopics(m)
+	case m.Blank&message.ReachedKnown != 0 && !reachedOnlyNamed(m):
+		names = message.ReachedTopics(textProperty(m, message.ReachedProperty))
+	}
+	if own := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !reaches(sub.Topic, name) }); len(own) > 0 {
+		return own
+	}
+	return names // the subscription has matched another spelling
 }
 
 const historyOp = "read the history"
 
-// History returns a page of the messages that were consumed from a queue or a durable subscription.
+// History returns a page of the messages that were consumed from queues or durable subscriptions.
 func (b *Broker) History(ctx context.Context, q history.Query) (history.Page, error) {
 	return (&Scope{b: b}).History(ctx, q)
 }
 
 // History needs the permission to browse. For a subscription that no longer exists, that is the permission for all destinations.
+// A pattern leaves out the places that the user may not read, and those without a history.
 func (s *Scope) History(ctx context.Context, q history.Query) (history.Page, error) {
 	ms := s.b.current()
 	if ms == nil {
@@ -75,10 +123,13 @@ func (s *Scope) History(ctx context.Context, q history.Query) (history.Page, err
 	case err != nil:
 		return page, &broker.Error{Kind: broker.KindInternal, Op: historyOp, Err: err}
 	}
+	if !q.Pattern.IsZero() {
+		return page, nil
+	}
 	checked := ""
 	for i := range page.Messages { // an earlier subscription with the same name may have had another topic
 		if sub := page.Messages[i].Place.Subscription; sub != nil && sub.Topic != checked {
-			if err := s.mayReadPast(ms, message.Topics(sub.Topic)); err != nil {
+			if err := s.mayReadPast(ms, &q, message.Topics(sub.Topic)); err != nil {
 				return history.Page{}, err
 			}
 			checked = sub.Topic
@@ -87,26 +138,44 @@ func (s *Scope) History(ctx context.Context, q history.Query) (history.Page, err
 	return page, nil
 }
 
+// mayReadHistory checks the permission for the source of a query, and converts the path separators in its name.
 func (s *Scope) mayReadHistory(ms *master, q *history.Query) error {
 	sub := &store.Subscription{Client: q.Client, Name: q.Subscription}
 	switch {
 	case ms.cfg.History == nil:
 		return broker.Errorf(broker.KindInvalidArgument, historyOp, "the master keeps no history, because usage.history is 0")
+	case q.Pattern.Kind.IsTemp():
+		return broker.Errorf(broker.KindInvalidArgument, historyOp, "temporary destinations have no history")
+	case !q.Pattern.IsZero():
+		q.Pattern = ms.dotted(q.Pattern)
+		q.Admits = func(p *store.Holder) bool { return s.admitsPast(ms, q, p) }
+		return nil
 	case q.Queue != "":
 		q.Queue = ms.dotted(asQueue(q.Queue)).Name
-		return s.mayReadPast(ms, asQueue(q.Queue))
+		return s.mayReadPast(ms, q, asQueue(q.Queue))
 	case sub.IsInternal():
 		return broker.Errorf(broker.KindInvalidArgument, historyOp, "name a queue, or a durable subscription and its client")
 	}
 	if _, box, err := s.b.lookupDurable(historyOp, q.Client, q.Subscription); err == nil {
-		return s.mayReadPast(ms, box.dest)
+		return s.mayReadPast(ms, q, box.dest)
 	}
 	return s.MayRead(everything)
 }
 
+// admitsPast reports whether the pattern of a query may include a place that it matches.
+func (s *Scope) admitsPast(ms *master, q *history.Query, p *store.Holder) bool {
+	switch sub := p.Subscription; {
+	case sub.IsInternal():
+		return s.MayRead(q.Pattern) == nil
+	case sub != nil:
+		return s.mayReadPast(ms, q, message.Topics(sub.Topic)) == nil
+	}
+	return (q.Remains || !policy.IsMigrationQueue(asQueue(p.Name))) && s.mayReadPast(ms, q, asQueue(p.Name)) == nil
+}
+
 // mayReadPast checks the user's permission for the history of a destination, and the destination's policy.
-func (s *Scope) mayReadPast(ms *master, d message.Destination) error {
-	if err := s.MayRead(d); err != nil || !ms.policy(d).NoHistory {
+func (s *Scope) mayReadPast(ms *master, q *history.Query, d message.Destination) error {
+	if err := s.MayRead(d); err != nil || q.Remains || !ms.policy(d).NoHistory {
 		return err
 	}
 	return broker.Errorf(broker.KindInvalidArgument, historyOp, "the policy disableMessageHistory excludes %s", d)

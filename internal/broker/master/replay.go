@@ -212,8 +212,10 @@ func (s *Scope) planReplay(ctx context.Context, ms *master, r *Replay) (err erro
 		}
 		q.After, done = page.Next, page.Done
 	}
-	if r.Done = r.Total == 0; r.Done && len(r.Gaps) == 0 && ms.sourceOf(&q) == nil {
-		return unknownSource(replayOp, r.Source())
+	if r.Done = r.Total == 0; r.Done && len(r.Gaps) == 0 {
+		if err := s.checkSourceExists(ms, replayOp, &q); err != nil {
+			return err
+		}
 	}
 	return ms.checkReplayTarget(r)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/storage/history"
 )
 
@@ -157,7 +158,7 @@ func (ms *master) replayedCopy(r *Replay, consumed *history.Consumed, to message
 // repeatTest returns a test for the copy of an earlier replay whose original this replay sends too.
 func (r *Replay) repeatTest() func(*message.Message) bool {
 	source := r.Source()
-	selected, err := CompileSelector(r.Selector) // History reports an invalid selector
+	sel, err := selector.Parse(r.Selector) // History reports an invalid selector
 	return func(m *message.Message) bool {
 		value, _ := m.Property(propReplayConsumed)
 		consumed, marked := value.(int64)
@@ -165,6 +166,6 @@ func (r *Replay) repeatTest() func(*message.Message) bool {
 		if !ownCopy || consumed < r.From.UnixMilli() {
 			return false
 		}
-		return r.Selector == "" || err == nil && selected(m.Without(propReplay).Without(propReplaySource).Without(propReplayConsumed))
+		return r.Selector == "" || err == nil && selects(sel, m.Without(propReplay).Without(propReplaySource).Without(propReplayConsumed))
 	}
 }

@@ -1,11 +1,13 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
@@ -94,23 +96,41 @@ func (h *History) Read(ctx context.Context, q Query) (Page, error) {
 		if p, err = h.readAnywhere(ctx, &q); err != nil {
 			return Page{}, err
 		}
-		if p.Gap != nil && p.Gap.From.IsZero() && q.From.IsZero() {
-			p.Gap = nil // the query begins where the history does
+		if p.Gap != nil && h.precedes(p.Gap, &q) {
+			p.Gap = nil
 		}
-		if q.After = p.Next; len(p.Messages) > 0 || p.Gap != nil || p.Next.Entry > p.Next.Through {
+		if q.After = p.Next; len(p.Messages) > 0 || p.lacks() != nil || p.Next.isEnd() {
 			break
 		}
 	}
-	for p.Gap != nil && p.Gap.Messages == 0 && p.Next.Entry <= p.Next.Through { // a lost file is a gap for each of its blocks
+	for p.Gap != nil && p.Gap.Messages == 0 && !p.Next.isEnd() { // a lost file is a gap for each of its blocks
 		next, err := h.readAnywhere(ctx, &q)
 		if err != nil || !p.Gap.extend(next.Gap) { // the next page meets the error again
 			break
 		}
 		p.Next, q.After = next.Next, next.Next
 	}
-	page := Page{Gap: p.Gap, Next: p.Next, Done: p.Next.Entry > p.Next.Through}
+	return p.page(&q)
+}
+
+// precedes reports whether a gap lies before a query that begins where the history does. For an erasure, that
+// includes the history of a silent member, unless it has expired.
+func (h *History) precedes(g *Gap, q *Query) bool {
+	mayRemain := q.Remains && len(g.Silent) > 0 && g.Until.UnixMilli() >= h.expiredBefore()
+	return g.From.IsZero() && q.From.IsZero() && !mayRemain
+}
+
+func (p *part) lacks() *Gap { return cmp.Or(p.Gap, p.Hidden) }
+
+// page decodes the messages of a part.
+func (p *part) page(q *Query) (Page, error) {
+	page := Page{Gap: p.lacks(), Next: p.Next, Done: p.Next.isEnd()}
 	for i := range p.Messages {
 		e := &p.Messages[i]
+		if q.Remains {
+			page.Messages = append(page.Messages, Consumed{Consumption: e.Consumption})
+			continue
+		}
 		m, err := message.DecodeHeader(e.Header)
 		if err != nil {
 			return Page{}, fmt.Errorf("read the message before %v: %w", e.Cursor, err)
@@ -131,9 +151,10 @@ func (h *History) readAnywhere(ctx context.Context, q *Query) (part, error) {
 	for _, peer := range h.peers() {
 		var p part
 		switch err := peer.ask(ctx, request{Query: q}, &p); {
-		case err != nil:
+		case err != nil || !p.answers(q):
 			silent = append(silent, peer.Name)
 		case p.Gap == nil:
+			p.Messages = slices.DeleteFunc(p.Messages, func(m encoded) bool { return !q.admits(&m.Place) })
 			return p, nil
 		case p.Next.before(best.Next):
 			best = p

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,9 +74,7 @@ func (n *node) open() {
 	n.c.must(err)
 	n.History = Open("history", n.store, Options{
 		FS: n.disk, Retention: 24 * time.Hour, Now: func() time.Time { return n.c.now }, Logger: slog.New(slog.DiscardHandler), Peers: n.others,
-		Selector: func(text string) (func(*message.Message) bool, error) {
-			return func(m *message.Message) bool { return strings.HasSuffix(m.ID, text) }, nil
-		},
+		Filter: testFilter,
 	})
 	n.store.SetLog(n)
 	n.History.SetLog(n)
@@ -84,6 +83,17 @@ func (n *node) open() {
 		n.c.must(err)
 		n.apply(applied+1, data)
 	}
+}
+
+// testFilter takes a selector for the end of an id.
+func testFilter(q *Query) (f Filter, _ error) {
+	f.Header = func(_ *store.Holder, m *message.Message) bool {
+		return strings.HasSuffix(m.ID, q.Selector) && m.ID == cmp.Or(q.ID, m.ID) && m.CorrelationID == cmp.Or(q.CorrelationID, m.CorrelationID)
+	}
+	if q.Text != "" {
+		f.Body = func(m *message.Message) bool { return strings.Contains(string(m.Body), q.Text) }
+	}
+	return f, nil
 }
 
 func (n *node) close() {
@@ -238,7 +248,7 @@ func (c *cluster) pass(n int) {
 // want reads all pages of a query, and compares them with a text such as "1-5 gap 7 lacks:2". It returns the messages and gaps.
 func (n *node) want(q Query, want string) (all []Consumed, gaps []*Gap) {
 	n.c.t.Helper()
-	if q.Bodies = true; q.Queue == "" {
+	if q.Bodies = true; q.Queue == "" && q.Pattern.IsZero() {
 		q.Queue = "q"
 	}
 	var got []string

@@ -7,16 +7,27 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
 const (
-	maxPageBytes  = 4 << 20
-	headerGrowth  = 8   // short properties take this multiple of their stored size once they are decoded
-	maxPageBlocks = 256 // a page ends after it has searched this many
-	maxArrivals   = 8   // blocks whose arrivals a read keeps
+	maxPageBytes = 4 << 20
+	headerGrowth = 8        // short properties take this multiple of their stored size once they are decoded
+	maxBatch     = 4096     // candidates that are loaded together
+	maxPartRead  = 32 << 20 // a part ends after it has read this many bytes
+	blockCost    = 4 << 10  // counts for each block besides its size
+)
+
+// Why a message is missing.
+const (
+	reasonLost    = "they were sent in a part of the history that no node has"
+	reasonExpired = "they are older than usage.history"
+	reasonUnnoted = "they left before all nodes were upgraded, so the log does not say whether they were consumed"
+	reasonHidden  = "the policy disableMessageHistory has excluded them"
 )
 
 // A part is one node's answer to a Query. It has a gap only if that begins at the query's cursor, so that the
@@ -24,7 +35,9 @@ const (
 type part struct {
 	Messages []encoded
 	Gap      *Gap
+	Hidden   *Gap // no other node would show them either, so they do not end a part; nil if there is a Gap
 	Next     Cursor
+	Current  bool // see answers
 }
 
 type encoded struct {
@@ -32,68 +45,61 @@ type encoded struct {
 	Consumption
 }
 
-// A consumedReader builds a part.
+// A consumedReader builds a part from batches of candidates. It collects a batch in the order of the log, loads it in the
+// order of the arrivals, and then adds it to the part.
 type consumedReader struct {
 	*reader
 	part
 	q           *Query
 	from, until int64
-	selects     func(*message.Message) bool // nil if the query needs no header
-	keys        *keySet                     // of the correlation id, or nil
+	byArrival   bool // the query asks for all remains, some of which have no exit
+	filter      Filter
+	keys        *keySet // of the id or the correlation id, or nil
 
-	arrivals map[*block][]arrival // those in the query's queue, in the order of their ids
-	headers  message.HeaderScanner
-	size     int
-}
-
-type arrival struct {
-	id           copyID
-	sender, keys []byte
-	header, body store.Span
+	places  map[store.QueueID]bool          // the results of isPlace
+	homes   map[store.QueueID]store.QueueID // see store.Homes; nil until it is needed
+	headers message.HeaderScanner
+	size    int // of the part's messages
+	read    int // bytes
 }
 
 // readLocal answers a query, whose cursor is set, from this node's files.
 func (h *History) readLocal(ctx context.Context, q *Query) (part, error) {
-	r := &consumedReader{reader: h.newReader(), q: q, Next: q.After, until: math.MaxInt64, arrivals: map[*block][]arrival{}}
+	r := &consumedReader{reader: h.newReader(), q: q, Next: q.After, Current: true, places: map[store.QueueID]bool{}}
 	defer r.close()
 	if err := r.compile(); err != nil {
 		return part{}, err
 	}
-	searched := 0
-	for k := r.blockAt(r.Next.Entry); r.Next.Entry <= r.Next.Through && searched < maxPageBlocks; k++ {
+	for n, more := q.limit(), true; more && !r.Next.isEnd() && r.read < maxPartRead; n = min(2*n, maxBatch) {
 		if err := ctx.Err(); err != nil {
 			return part{}, err
 		}
-		if k == len(r.blocks) || r.blocks[k].first > r.Next.Entry {
-			if !r.pass(r.gapBefore(k, r.Next.Entry, r.Next.Through)) || k == len(r.blocks) {
-				break
-			}
+		b := r.collect(n)
+		if err := r.load(&b); err != nil {
+			return part{}, err
 		}
-		if b := r.blocks[k]; r.concerns(b.from, b.until) {
-			if searched++; !r.readBlock(b) {
-				break
-			}
-		}
-		r.Next.Entry, r.Next.N = r.blocks[k].last+1, 0
+		more = r.addBatch(&b)
 	}
 	return r.part, nil
 }
 
 func (r *consumedReader) compile() (err error) {
 	q := r.q
-	if r.from = r.expiredBefore; !q.From.IsZero() {
+	r.from, r.until = r.expiredBefore, math.MaxInt64
+	if q.Remains {
+		r.from, r.byArrival = math.MinInt64, q.From.IsZero() && q.Until.IsZero()
+	}
+	if !q.From.IsZero() {
 		r.from = q.From.UnixMilli()
 	}
 	if !q.Until.IsZero() {
 		r.until = q.Until.UnixMilli()
 	}
-	if q.CorrelationID != "" {
-		r.keys = newKeySet(q.CorrelationID)
+	if name := cmp.Or(q.ID, q.CorrelationID); name != "" {
+		r.keys = newKeySet(name)
 	}
-	if q.Selector != "" {
-		if r.selects, err = r.h.o.Selector(q.Selector); err != nil {
-			return fmt.Errorf("%w: %w", ErrQuery, err)
-		}
+	if r.filter, err = r.h.o.Filter(q); err != nil {
+		return fmt.Errorf("%w: %w", ErrQuery, err)
 	}
 	return nil
 }
@@ -101,163 +107,174 @@ func (r *consumedReader) compile() (err error) {
 // concerns reports whether a time range overlaps the period of the query.
 func (r *consumedReader) concerns(from, until int64) bool { return until >= r.from && from < r.until }
 
-// pass moves the cursor behind a gap that is outside the period, and reports whether it was. Any other gap ends the part.
-func (r *consumedReader) pass(g *Gap) bool {
-	outside := !r.concerns(g.From.UnixMilli(), g.Until.UnixMilli())
-	reports := !outside && r.Next == r.q.After
-	if reports {
-		r.Gap = g
-	}
-	if outside || reports {
-		r.Next.Entry, r.Next.N = g.Last+1, 0
-	}
-	return outside
+// scanCounted is scan, and counts the block against maxPartRead.
+func (r *consumedReader) scanCounted(b *block) (*scanner, error) {
+	r.read += blockCost + int(b.size) + len(b.records)
+	return r.scan(b)
 }
 
-// readBlock adds the messages of a block, and reports whether the part can continue after it.
-func (r *consumedReader) readBlock(b *block) bool {
-	s, err := r.scan(b)
-	if err != nil {
-		return r.pass(unreadable(b))
+// collect returns up to n candidates that follow the part's cursor.
+func (r *consumedReader) collect(n int) batch {
+	b := batch{end: r.Next}
+	for k := r.blockAt(b.end.Entry); !b.end.isEnd() && r.read < maxPartRead; {
+		if k == len(r.blocks) || r.blocks[k].first > b.end.Entry {
+			g := r.gapBefore(k, b.end.Entry, b.end.Through)
+			if r.concerns(g.From.UnixMilli(), g.Until.UnixMilli()) {
+				b.gap = g
+				break
+			}
+			b.end = b.end.behind(g.Last)
+			continue
+		}
+		next := r.blocks[k]
+		if r.concerns(next.from, next.until) && !r.collectBlock(next, &b, n) {
+			break
+		}
+		b.end, k = b.end.behind(next.last), k+1
 	}
-	for s.next() && s.entry <= r.Next.Through {
-		here := Cursor{s.entry, s.n, r.Next.Through}
-		if s.kind != store.Left || here.before(r.Next) || !r.mayBeWanted(&s.record) {
+	return b
+}
+
+// collectBlock adds the candidates of a block to a batch, and reports whether the batch can continue after the block.
+func (r *consumedReader) collectBlock(from *block, b *batch, n int) bool {
+	s, err := r.scanCounted(from)
+	if err != nil {
+		b.gap = unreadable(from)
+		return false
+	}
+	if r.byArrival && r.keys != nil && !r.keys.occursIn(s.in.B) {
+		return true
+	}
+	for s.next() && s.entry <= b.end.Through {
+		here := Cursor{s.entry, s.n, b.end.Through}
+		if here.before(b.end) || !r.wants(&s.record) {
 			continue
 		}
-		m, missing := r.load(&s.record)
-		if m == nil && missing == "" {
+		c, selected := r.candidateOf(&s.record)
+		if !selected {
 			continue
 		}
-		if r.Next = here; missing != "" && !r.addMissing(&s.record, missing) || missing == "" && r.Gap != nil {
+		if len(b.candidates) == n || !b.fits(&c) {
+			b.end = here
 			return false
 		}
-		if r.Next.N++; m != nil && !r.add(m, &s.record) {
-			return false
-		}
+		c.cursor = here
+		b.candidates = append(b.candidates, c)
 	}
 	return true
 }
 
-// mayBeWanted reports whether a removal is in the query's queue and period, and may be an acknowledgement.
-func (r *consumedReader) mayBeWanted(left *record) bool {
-	return (left.reason == store.ReasonConsumed || left.reason == 0) && r.concerns(left.at, left.at) && r.isPlace(left.place)
+// wants reports whether an event may be one that the query asks for.
+func (r *consumedReader) wants(e *record) bool {
+	switch {
+	case r.byArrival: // an exit has the header if the arrival is missing
+		stray := e.kind == store.Left && e.header.Size > 0 && r.blockOf(e.arrived) == nil
+		return (stray || e.isArrival()) && r.isPlace(e.place)
+	case e.kind != store.Left || !r.concerns(e.at, e.at):
+		return false
+	}
+	mayBeConsumed := e.reason == store.ReasonConsumed || e.reason == 0
+	return (mayBeConsumed || r.q.Remains) && r.isPlace(e.place)
 }
 
 func (r *consumedReader) isPlace(p *store.Holder) bool {
-	if s := p.Subscription; s != nil {
-		return r.q.Queue == "" && s.Client == r.q.Client && s.Name == r.q.Subscription
+	is, known := r.places[p.ID]
+	if !known {
+		is = r.q.names(p) && r.q.admits(p)
+		r.places[p.ID] = is
 	}
-	return p.Name == r.q.Queue
+	return is
 }
 
-// load returns a consumed message, or why it is missing, or neither if the query does not select it.
-func (r *consumedReader) load(left *record) (m *encoded, missing string) {
-	const lost = "they were sent in a part of the history that no node has"
+// names reports whether a place can have messages of the query.
+func (q *Query) names(p *store.Holder) bool {
+	sub, pattern := p.Subscription, q.Pattern
 	switch {
-	case left.hidden:
-		return nil, "the policy disableMessageHistory has excluded them"
-	case left.at < r.expiredBefore:
-		return nil, "they are older than usage.history"
-	}
-	a, excluded := r.arrivalOf(left)
-	kept := a != nil
-	if !kept {
-		a = &arrival{keys: left.keys, header: left.header}
-	}
-	if excluded || r.keys != nil && a.header.Size > 0 && !r.keys.occursIn(a.keys) {
-		return nil, ""
-	}
-	header, err := r.bytes(a.header)
-	switch {
-	case err != nil || len(header) == 0:
-		return nil, lost
-	case !r.matches(header):
-		return nil, ""
-	case left.reason == 0:
-		return nil, "they left before all nodes were upgraded, so the log does not say whether they were consumed"
-	case !kept:
-		return nil, lost
-	}
-	m = &encoded{Header: bytes.Clone(header), Sender: store.DecodeClient(a.sender), BodySize: int(a.body.Size)}
-	if r.q.Bodies {
-		if m.Body, err = r.bytes(a.body); err != nil {
-			return nil, lost
-		}
-		if len(m.Body) <= store.PartSize { // it must not keep its whole entry in memory
-			m.Body = bytes.Clone(m.Body)
-		}
-	}
-	return m, ""
-}
-
-func (r *consumedReader) matches(header []byte) bool {
-	if r.selects == nil && r.keys == nil {
-		return true
-	}
-	m, err := r.headers.Decode(header)
-	if err != nil {
-		return true // the caller reports the error
-	}
-	return (r.keys == nil || m.CorrelationID == r.q.CorrelationID) && (r.selects == nil || r.selects(m))
-}
-
-// arrivalsIn returns the arrivals of a block. It returns none, but not nil, if none can have the query's correlation id.
-func (r *consumedReader) arrivalsIn(b *block) []arrival {
-	all, known := r.arrivals[b]
-	if known {
-		return all
-	}
-	if len(r.arrivals) == maxArrivals {
-		clear(r.arrivals)
-	}
-	switch s, err := r.scan(b); {
-	case err != nil:
-	case r.keys != nil && !r.keys.occursIn(s.in.B):
-		all = []arrival{}
-	default:
-		for s.next() {
-			if s.isArrival() && !s.place.InBin && r.isPlace(s.place) {
-				all = append(all, arrival{s.copyID(), s.actor, s.keys, s.header, s.body})
-			}
-		}
-	}
-	r.arrivals[b] = all
-	return all
-}
-
-// arrivalOf returns the arrival of a message, if the history has it. excluded says that its correlation id is not the query's.
-func (r *consumedReader) arrivalOf(left *record) (a *arrival, excluded bool) {
-	b := r.blockOf(left.arrived)
-	if b == nil {
-		return nil, false
-	}
-	all := r.arrivalsIn(b)
-	i, found := slices.BinarySearchFunc(all, left.copyID(), func(a arrival, id copyID) int {
-		return cmp.Or(cmp.Compare(a.id.home, id.home), cmp.Compare(a.id.seq, id.seq))
-	})
-	if !found {
-		return nil, all != nil && len(all) == 0
-	}
-	return &all[i], false
-}
-
-// add adds a message, and reports whether the part has space for another.
-func (r *consumedReader) add(m *encoded, left *record) bool {
-	m.Cursor, m.At, m.Place, m.Consumer = r.Next, instant(left.at), *left.place, store.DecodeClient(left.actor)
-	r.Messages, r.size = append(r.Messages, *m), r.size+headerGrowth*len(m.Header)+len(m.Body)
-	return len(r.Messages) < min(cmp.Or(r.q.Limit, MaxPage), MaxPage) && r.size < maxPageBytes
-}
-
-// addMissing counts the message at the cursor in the part's gap, unless it belongs to the next part.
-func (r *consumedReader) addMissing(left *record, reason string) bool {
-	if r.Next == r.q.After {
-		r.Gap = &Gap{First: left.entry, From: instant(left.at), Reason: reason}
-	}
-	if r.Gap == nil || r.Gap.Reason != reason {
+	case pattern.IsZero() && sub == nil:
+		return p.Name == q.Queue
+	case pattern.IsZero():
+		return q.Queue == "" && sub.Client == q.Client && sub.Name == q.Subscription
+	case (sub != nil) != (pattern.Kind == message.Topic):
 		return false
+	case sub == nil:
+		return slices.ContainsFunc(strings.Split(pattern.Name, ","), func(one string) bool { return wildcard.Match(one, p.Name) })
+	case sub.IsInternal(): // it can have messages of any topic
+		return q.Remains
 	}
-	r.Gap.Last, r.Gap.Until = left.entry, instant(left.at)
-	r.Gap.Messages++
+	return wildcard.Overlap(pattern.Name, sub.Topic)
+}
+
+// candidateOf returns the candidate for an event, unless the event itself rules it out.
+func (r *consumedReader) candidateOf(e *record) (c candidate, selected bool) {
+	c = candidate{at: e.at, place: e.place, pos: e.pos, arrived: e.arrived, unnoted: e.reason == 0 && !r.q.Remains}
+	switch {
+	case e.isArrival():
+		c.arrived = e.entry
+		return c, r.mayHaveKey(e)
+	case e.hidden && !r.q.Remains:
+		c.missing = reasonHidden
+	case e.at < r.expiredBefore && !r.q.Remains:
+		c.missing = reasonExpired
+	case r.blockOf(e.arrived) != nil:
+		c.consumer = bytes.Clone(e.actor)
+	case e.header.Data != nil && !(r.mayHaveKey(e) && r.selectsHeader(e.place, e.header.Data)):
+		return c, false
+	case e.header.Data != nil && r.q.Remains && r.filter.Body == nil:
+		c.loaded = true // the header is all that remains
+	case r.byArrival: // the gap of its arrival stands for it
+		return c, false
+	case c.unnoted && e.header.Data != nil:
+		c.missing = reasonUnnoted
+	default:
+		c.missing = reasonLost
+	}
+	return c, true
+}
+
+func (r *consumedReader) mayHaveKey(e *record) bool {
+	return r.keys == nil || e.header.Size == 0 || r.keys.occursIn(e.keys)
+}
+
+// addBatch adds a loaded batch to the part, and reports whether the part can continue after it.
+func (r *consumedReader) addBatch(b *batch) bool {
+	for i := range b.candidates {
+		c := &b.candidates[i]
+		if c.excluded {
+			continue
+		}
+		if r.Next = c.cursor; !r.add(c) {
+			return false
+		}
+		if r.Next.N++; len(r.Messages) == r.q.limit() {
+			return false
+		}
+	}
+	if r.Next = b.end; b.gap != nil && r.Next == r.q.After {
+		r.Gap, r.Next = b.gap, r.Next.behind(b.gap.Last)
+	}
+	return b.gap == nil && r.size < maxPageBytes/2
+}
+
+// add adds the candidate at the cursor, and reports false if it belongs to the next part.
+func (r *consumedReader) add(c *candidate) bool {
+	switch {
+	case c.missing != "" && c.missing != reasonHidden:
+		continues := r.Gap != nil && r.Gap.Reason == c.missing
+		if !continues && r.Next != r.q.After {
+			return false
+		}
+		r.Gap = c.countIn(r.Gap)
+	case r.Gap != nil:
+		return false
+	case c.missing == reasonHidden:
+		r.Hidden = c.countIn(r.Hidden)
+	default:
+		m := encoded{c.header.Data, c.body.Data, Consumption{
+			Cursor: c.cursor, At: instant(c.at), Place: *c.place, Pos: c.pos, BodySize: int(c.body.Size),
+			Sender: store.DecodeClient(c.sender), Consumer: store.DecodeClient(c.consumer),
+		}}
+		m.Cursor.N++
+		r.Messages, r.size = append(r.Messages, m), r.size+headerGrowth*len(m.Header)+len(m.Body)
+	}
 	return true
 }

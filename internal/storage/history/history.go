@@ -9,7 +9,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -20,8 +19,8 @@ type Options struct {
 	Retention time.Duration // how long a message is kept after it has left its queue
 	Now       func() time.Time
 	Logger    *slog.Logger
-	// Selector compiles Query.Selector.
-	Selector func(text string) (func(*message.Message) bool, error)
+	// Filter compiles the filter of a query.
+	Filter func(*Query) (Filter, error)
 	// Peers returns the other members, reachable or not. It may be nil.
 	Peers func() []Peer
 }

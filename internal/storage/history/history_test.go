@@ -64,7 +64,7 @@ func TestOnlyConsumedMessagesAppear(t *testing.T) {
 	hidden := c.note(c.consumer, store.ReasonConsumed)
 	hidden.Hidden = true
 	c.remove(c.queue, 3, hidden)
-	c.nodes[0].want(Query{}, "1 lacks:1")
+	c.nodes[0].want(Query{}, "lacks:1 1")
 	for _, id := range []string{"ID:3", "ID:5"} {
 		c.nodes[0].wantSteps(Search{IDs: []string{id}}, "")
 	}

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,23 +15,43 @@ import (
 // MaxPage is the number of messages at which a page ends.
 const MaxPage = 1000
 
-// A Query selects the consumed messages of one queue or durable subscription, which need not exist any more.
+// A Query selects the consumed messages of queues or durable subscriptions, which need not exist any more.
 type Query struct {
-	Queue                string // empty for a durable subscription
+	// A query has either a Queue, or a Client and a Subscription, or a Pattern. The Pattern is a name, a wildcard or a
+	// list of them. It selects queues, or the messages of topics in all durable subscriptions.
+	Queue                string
 	Client, Subscription string
+	Pattern              message.Destination
+	// Admits can rule out some of these places. It may be nil, and other nodes do not learn of it.
+	Admits func(*store.Holder) bool
 
 	// From and Until select the time of the acknowledgement, by the master's clock. Until is exclusive. A zero
 	// From begins where the history does, and a zero Until ends now.
-	From, Until   time.Time
-	Selector      string
-	CorrelationID string
+	From, Until time.Time
+	// Options.Filter gives these fields their meaning.
+	ID, CorrelationID, Selector, Text string
+
+	// Remains asks for all copies whose bytes the history has, although they are hidden, have expired or were not consumed.
+	// The results have no Message. With a period, they are the copies that left in it, and otherwise all that are not pending.
+	Remains bool
 
 	Bodies bool
 	After  Cursor // Page.Next or Consumed.Cursor of the same query; zero for the first page
 	Limit  int    // 0 means MaxPage
 }
 
-// A Page is the next part of the answer to a Query. It has messages, or a gap, or neither, if a long search has found nothing yet.
+func (q *Query) limit() int { return min(cmp.Or(max(q.Limit, 0), MaxPage), MaxPage) }
+
+func (q *Query) admits(p *store.Holder) bool { return q.Admits == nil || q.Admits(p) }
+
+// A Filter decides on the messages in the places of a query. Each of its functions is nil if it would accept all.
+type Filter struct {
+	Header func(*store.Holder, *message.Message) bool // gets no body
+	Body   func(*message.Message) bool
+}
+
+// A Page is the next part of the answer to a Query. It has neither messages nor a gap if a long search has found nothing yet.
+// It has both only if a policy hides some of its messages.
 type Page struct {
 	Messages []Consumed // in the order of their acknowledgements
 	Gap      *Gap
@@ -49,6 +70,7 @@ type Consumption struct {
 	Cursor           Cursor // resumes after the message
 	At               time.Time
 	Place            store.Holder
+	Pos              store.Pos
 	Sender, Consumer store.Client // zero if unknown
 	BodySize         int
 }
@@ -61,6 +83,11 @@ type Cursor struct {
 }
 
 func (c Cursor) before(o Cursor) bool { return c.Entry < o.Entry || c.Entry == o.Entry && c.N < o.N }
+
+// behind returns the cursor that follows an entry.
+func (c Cursor) behind(i wal.Index) Cursor { return Cursor{Entry: i + 1, Through: c.Through} }
+
+func (c Cursor) isEnd() bool { return c.Entry > c.Through }
 
 const cursorFormat = "%d.%d.%d"
 

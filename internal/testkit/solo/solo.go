@@ -123,7 +123,7 @@ func (n *Node) openStore() {
 	st.SetLog(n)
 	n.Store, n.cfg.Store = st, st
 	n.cfg.History = history.Open("history", st, history.Options{
-		FS: vfs.NewMem(), Retention: 24 * time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Selector: master.CompileSelector,
+		FS: vfs.NewMem(), Retention: 24 * time.Hour, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Filter: master.HistoryFilter,
 	})
 	n.cfg.History.SetLog(n)
 }
