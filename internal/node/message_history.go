@@ -28,7 +28,9 @@ func (n *Node) historyDir() string { return filepath.Join(n.cfg.Store.Dir, disk.
 // openHistory opens the history of the store, or removes it if it is turned off.
 func (n *Node) openHistory() {
 	if n.cfg.Usage.History == 0 {
-		n.removeHistory()
+		if err := history.TurnOff(n.env.FS, n.historyDir()); err != nil {
+			n.log.Warn("Cannot remove the message history", "error", err)
+		}
 		return
 	}
 	n.history = history.Open(n.historyDir(), n.store, history.Options{

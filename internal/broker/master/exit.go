@@ -24,6 +24,7 @@ type exit struct {
 	msg    *message.Message // the message of entry; nil if it is not in memory
 	actor  *trace.Label     // the consumer or operator that caused the exit; may be nil
 	cause  string           // for the trace; may be empty
+	erases bool             // the history of the messages ends; see master.checkErasable
 
 	// These fields are set if the message moves to other queues or to the bin. header and body are
 	// its contents there.
@@ -76,7 +77,7 @@ func (x *exit) log(b *store.Batch) bool {
 // note tells the history who causes the next operations of a batch, and why.
 func (x *exit) note(b *store.Batch) {
 	hidden := !x.fromBin && x.box.policy().NoHistory
-	x.at = x.box.shard.master.note(b, x.actor, store.Note{At: x.at, Reason: uint8(x.reason), Hidden: hidden, Cause: x.cause})
+	x.at = x.box.shard.master.note(b, x.actor, store.Note{At: x.at, Reason: uint8(x.reason), Hidden: hidden, Erases: x.erases, Cause: x.cause})
 }
 
 // logAll adds a purge, or the deletion of the mailbox, to a batch.

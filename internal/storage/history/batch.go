@@ -112,7 +112,7 @@ func (r *consumedReader) locateIn(from *block, last wal.Index, wanted map[copyID
 		if c == nil {
 			continue
 		}
-		if c.missing, c.excluded = "", !r.mayHaveKey(&s.record); c.excluded {
+		if c.missing, c.excluded = "", s.erased && r.q.Remains || !r.mayHaveKey(&s.record); c.excluded {
 			continue
 		}
 		c.sender, c.header, c.body = bytes.Clone(s.actor), s.header, s.body

@@ -32,7 +32,7 @@ const (
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errDamaged = errors.New("an index file of the history is damaged")
+	errDamaged = errors.New("a file of the history is damaged")
 )
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
@@ -47,6 +47,12 @@ func (b *block) header() []byte {
 	}
 	binary.LittleEndian.PutUint32(h, checksum(h[4:]))
 	return h
+}
+
+// encode sets the size and the checksum of a block in memory, and returns the block as a file has it.
+func (b *block) encode() []byte {
+	b.size, b.sum = uint32(len(b.records)), checksum(b.records)
+	return append(b.header(), b.records...)
 }
 
 func (b *block) decodeHeader(h []byte) error {
@@ -91,19 +97,23 @@ const keySize = 4
 // keyOf returns the key of a message's name.
 func keyOf(name []byte) uint32 { return checksum(name) }
 
-// appendHeader encodes the keys of a message, and the span of its header.
-func appendHeader(b []byte, e *store.Event) []byte {
-	at := len(b)
-	if b = append(b, 0); len(e.Header.Data) > 0 {
+// appendKeys appends the keys of the message in an event, if the event has its header.
+func appendKeys(b []byte, e *store.Event) []byte {
+	hasHeader := e.Kind != store.Copied && e.Kind != store.Emptied && e.Kind != store.Uploaded
+	if hasHeader && len(e.Header.Data) > 0 {
 		n := message.NamesOf(e.Header.Data)
 		for _, name := range [...][]byte{n.ID, n.NativeID, n.CorrelationID, n.TraceID} {
 			if len(name) > 0 {
 				b = binary.LittleEndian.AppendUint32(b, keyOf(name))
 			}
 		}
-		b[at] = byte(len(b) - at - 1)
 	}
-	return appendSpan(b, &e.Header, e.Entry)
+	return b
+}
+
+// appendHeader encodes the keys of a message, and the span of its header.
+func appendHeader(b []byte, e *store.Event, keys []byte) []byte {
+	return appendSpan(appendText(b, keys), &e.Header, e.Entry)
 }
 
 func appendText[T string | []byte](b []byte, s T) []byte {
@@ -137,6 +147,7 @@ type record struct {
 	reason uint8
 	hidden bool
 	cause  []byte
+	erased bool // the reason is reasonErased, or will be after the next pruning
 
 	place               *store.Holder
 	pos                 store.Pos
@@ -146,13 +157,23 @@ type record struct {
 	header, body, whole store.Span
 }
 
-// A copyID identifies a message in one queue.
+// A copyID identifies a message in one queue, or a job.
 type copyID struct {
 	home store.QueueID
 	seq  store.Seq
 }
 
-func (r *record) copyID() copyID { return copyID{r.place.Home, r.pos.Seq} }
+func (r *record) copyID() copyID {
+	if r.kind == store.Scheduled || r.kind == store.Cancelled {
+		return jobID(r.job)
+	}
+	return copyID{r.place.Home, r.pos.Seq}
+}
+
+// mayContinue reports whether an arrival or a job can have an earlier station. A plain send has its body in its own entry.
+func (r *record) mayContinue() bool {
+	return !r.isArrival() || r.reason != 0 || r.body.Entry != r.entry
+}
 
 func (r *record) isArrival() bool { return r.kind == store.Enqueued || r.kind == store.Copied }
 
@@ -187,10 +208,11 @@ func (s *keySet) occursIn(b []byte) bool {
 // A scanner decodes the events of a block into its record. Fields that an event lacks keep their values.
 type scanner struct {
 	record
-	in      varint.Reader
-	counted uint32 // events of the current entry
-	places  []*store.Holder
-	actors  []listedActor
+	in       varint.Reader
+	counted  uint32 // events of the current entry
+	places   []*store.Holder
+	actors   []listedActor
+	erasures *erasures // may be nil
 }
 
 type listedActor struct {
@@ -225,7 +247,11 @@ func (s *scanner) next() bool {
 		default:
 			s.kind, s.n = store.EventKind(kind), s.counted
 			s.counted++
-			return s.readEvent() && !in.Bad
+			if !s.readEvent() || in.Bad {
+				return false
+			}
+			s.erased = s.reason == reasonErased || s.erasures.cover(&s.record)
+			return true
 		}
 	}
 	return false
@@ -255,6 +281,8 @@ func (s *scanner) readEvent() bool {
 		s.keys = in.Bytes()
 		s.readSpan(&s.header)
 		s.readSpan(&s.body)
+	case store.Emptied:
+		s.arrived = s.entry
 	case store.Left:
 		s.arrived, s.keys = s.entry-wal.Index(in.Uvarint()), in.Bytes()
 		s.readSpan(&s.header)

@@ -10,7 +10,7 @@ import (
 func FuzzScanner(f *testing.F) {
 	records := appendPlace(nil, &store.Holder{ID: 1, Home: 1, Name: "q"})
 	for _, kind := range []store.EventKind{store.Enqueued, store.Copied, store.Left, store.Emptied} {
-		records = appendQueueEvent(append(records, byte(kind), 0), &store.Event{Kind: kind, Entry: 9, Arrived: 7, Body: store.Span{Entry: 9, Size: 3}})
+		records = appendQueueEvent(append(records, byte(kind), 0), &store.Event{Kind: kind, Entry: 9, Arrived: 7, Body: store.Span{Entry: 9, Size: 3}}, nil)
 	}
 	f.Add(records)
 	f.Fuzz(func(t *testing.T, records []byte) {

@@ -26,6 +26,8 @@ type Peer struct {
 const (
 	// answerTimeout limits one request to a peer.
 	answerTimeout = 30 * time.Second
+	// lagTimeout limits the wait of a peer that has not applied the last erasure yet.
+	lagTimeout = 5 * time.Second
 	// maxEmptyParts is the number of parts without a result after which Read returns an empty page.
 	maxEmptyParts = 16
 )
@@ -35,6 +37,7 @@ type request struct {
 	Query   *Query
 	Search  *Search
 	Through wal.Index
+	Erased  wal.Index // the last erasure, which the answer must respect
 }
 
 // Serve answers one request of a peer. It checks no permission, because the peer has the same log.
@@ -42,9 +45,12 @@ func (h *History) Serve(ctx context.Context, conn io.ReadWriter) error {
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(answerTimeout))
 	defer cancel()
 	var r request
-	switch err := gob.NewDecoder(conn).Decode(&r); {
-	case err != nil:
+	if err := gob.NewDecoder(conn).Decode(&r); err != nil {
 		return err
+	}
+	switch err := h.awaitErasure(ctx, &r); {
+	case err != nil:
+		return fmt.Errorf("wait for the erasure in entry %d: %w", r.Erased, err)
 	case r.Search != nil:
 		return gob.NewEncoder(conn).Encode(h.searchLocal(ctx, r.Search, r.Through))
 	case r.Query == nil:
@@ -55,6 +61,15 @@ func (h *History) Serve(ctx context.Context, conn io.ReadWriter) error {
 		return err
 	}
 	return gob.NewEncoder(conn).Encode(p)
+}
+
+// awaitErasure waits until this node hides all that the asking node does. A query for remains returns no contents, and
+// does not wait, because the erasure that follows it would take a whole period from a silent node.
+func (h *History) awaitErasure(ctx context.Context, r *request) error {
+	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(lagTimeout))
+	defer cancel()
+	remains := r.Query != nil && r.Query.Remains
+	return await(ctx, func() bool { return remains || h.settled() >= r.Erased })
 }
 
 func (p *Peer) ask(ctx context.Context, r request, answer any) error {
@@ -150,7 +165,7 @@ func (h *History) readAnywhere(ctx context.Context, q *Query) (part, error) {
 	var silent []string
 	for _, peer := range h.peers() {
 		var p part
-		switch err := peer.ask(ctx, request{Query: q}, &p); {
+		switch err := peer.ask(ctx, request{Query: q, Erased: h.store.LastErasure()}, &p); {
 		case err != nil || !p.answers(q):
 			silent = append(silent, peer.Name)
 		case p.Gap == nil:
@@ -175,7 +190,7 @@ func (h *History) Search(ctx context.Context, q Search) Found {
 			break
 		}
 		var other Found
-		if peer.ask(ctx, request{Search: &q, Through: through}, &other) == nil {
+		if peer.ask(ctx, request{Search: &q, Through: through, Erased: h.store.LastErasure()}, &other) == nil {
 			found.merge(&other)
 		} else {
 			silent = append(silent, peer.Name)

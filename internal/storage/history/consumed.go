@@ -167,6 +167,8 @@ func (r *consumedReader) collectBlock(from *block, b *batch, n int) bool {
 // wants reports whether an event may be one that the query asks for.
 func (r *consumedReader) wants(e *record) bool {
 	switch {
+	case e.erased:
+		return false
 	case r.byArrival: // an exit has the header if the arrival is missing
 		stray := e.kind == store.Left && e.header.Size > 0 && r.blockOf(e.arrived) == nil
 		return (stray || e.isArrival()) && r.isPlace(e.place)

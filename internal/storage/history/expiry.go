@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -16,22 +15,28 @@ import (
 // segment is removed when no index file covers any of its entries.
 
 func (h *History) expireRegularly(ctx context.Context) {
-	for h.load(); timing.Sleep(ctx, min(h.step(), time.Hour)) == nil; {
-		h.expire(ctx)
+	tick := time.NewTicker(h.step())
+	defer tick.Stop()
+	for h.load(); ; h.pruneIfNeeded(ctx) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			h.expire(ctx)
+		case <-h.prunable:
+		}
 	}
 }
 
 func (h *History) expire(ctx context.Context) {
-	h.mu.Lock()
-	files := slices.DeleteFunc(slices.Clone(h.mu.files), func(f *file) bool { return !f.closed })
-	h.mu.Unlock()
-	for _, f := range files { // their blocks no longer change, and only this goroutine changes done
+	for _, f := range h.closedFiles() {
 		switch {
 		case ctx.Err() != nil:
 			return
 		case f.done == 0 && !h.hasPending(f):
 			h.warn(h.markDone(f))
 		case f.done != 0 && f.done < h.expiredBefore():
+			h.addWaste(h.earlierBodies(f))
 			h.removing.Lock()
 			h.remove(f)
 			h.removing.Unlock()
@@ -70,6 +75,20 @@ func (h *History) hasPending(f *file) bool {
 		}
 	}
 	return false
+}
+
+// earlierBodies returns the entries before a file with the bodies of its messages, which nothing may locate without the file.
+func (h *History) earlierBodies(f *file) (entries stretch) {
+	for _, b := range f.blocks {
+		records, _ := h.recordsOf(b) // an unreadable block locates nothing
+		for s := newScanner(b, records); s.next(); {
+			staged := s.kind == store.Enqueued && s.header.Data != nil // the earlier station or the job accounts for any other
+			if staged && s.body.Entry != 0 && s.body.Entry < f.first {
+				entries.include(s.body.Entry)
+			}
+		}
+	}
+	return entries
 }
 
 func (h *History) markDone(f *file) error {
@@ -112,6 +131,9 @@ func (h *History) Trim(limit, room int64) (freed int64) {
 	h.removing.Lock()
 	defer h.removing.Unlock()
 	h.measureDropped()
+	if h.needsPruning() {
+		signal(h.prunable)
+	}
 	h.mu.Lock()
 	before := h.sizeLocked()
 	h.mu.Unlock()
@@ -190,8 +212,9 @@ func (h *History) returnSegments(recycle bool) {
 	for _, s := range unneeded {
 		h.mu.Lock()
 		h.mu.segments = slices.DeleteFunc(h.mu.segments, func(other *segment) bool { return other == s })
+		original := !s.replaced
 		h.mu.Unlock()
-		h.warn(unlessMissing(lender.Return(s.first, h.dir, recycle)))
+		h.warn(unlessMissing(lender.Return(s.first, h.dir, recycle && original)))
 	}
 }
 

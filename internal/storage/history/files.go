@@ -24,10 +24,12 @@ type file struct {
 	done   int64 // when none of its messages was pending any more; 0 if that is not known
 }
 
-// A segment is a link to a file of the log. History.mu guards its size.
+// A segment is a link to a file of the log, or the extract that has replaced it. History.mu guards its fields.
 type segment struct {
-	first wal.Index
-	size  int64 // 0 until the log has dropped the segment
+	first    wal.Index // immutable
+	size     int64     // 0 until the log has dropped the segment
+	replaced bool      // by this process, so the log must not recycle the file
+	blocks   []*block  // of the extract that was last opened
 }
 
 const (
@@ -53,6 +55,7 @@ func (h *History) findFiles(applied wal.Index) error {
 		first, isSegment := wal.ParseLentName(name)
 		var at int64
 		switch {
+		case name == agendaName:
 		case isSegment && first <= applied:
 			h.mu.segments = append(h.mu.segments, &segment{first: first})
 		case parses(name, doneName, &first, &at) && first <= applied:
@@ -78,6 +81,18 @@ func (h *History) readBlocks(first wal.Index) (blocks []*block, size int64) {
 		return nil, 0
 	}
 	defer f.Close()
+	return blocksIn(f, first)
+}
+
+// endOf returns the offset that follows the blocks of a file.
+func endOf(blocks []*block) int64 {
+	if n := len(blocks); n > 0 {
+		return blocks[n-1].offset + int64(blocks[n-1].size)
+	}
+	return 0
+}
+
+func blocksIn(f vfs.File, first wal.Index) (blocks []*block, size int64) {
 	if info, err := f.Stat(); err == nil {
 		size = info.Size()
 	}
@@ -112,29 +127,71 @@ func (h *History) blocks() (all []*block) {
 	h.load()
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	floor := h.currentAgenda().Floor
 	for _, f := range h.mu.files {
-		all = append(all, f.blocks...)
+		if f.first > floor {
+			all = append(all, f.blocks...)
+		}
 	}
 	all = slices.DeleteFunc(append(all, h.mu.unwritten...), func(b *block) bool { return b.last < b.first })
 	return append(all, new(h.mu.open))
 }
 
-// recordsOf returns the records of a block.
+// closedFiles returns the index files that the writer has finished. Only the goroutine of expire changes them once they are loaded.
+func (h *History) closedFiles() []*file {
+	h.load()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(h.mu.files), func(f *file) bool { return !f.closed })
+}
+
+// recordsOf returns the records of a block, or of the one that a pruning has put in its place.
 func (h *History) recordsOf(b *block) ([]byte, error) {
 	if b.file == 0 {
 		return b.records, nil
 	}
+	records, err := h.readRecords(b)
+	if !errors.Is(err, errDamaged) {
+		return records, err
+	}
+	h.removing.Lock()
+	defer h.removing.Unlock()
+	if current := h.currentBlock(b); current != b {
+		return h.readRecords(current)
+	}
+	return nil, err
+}
+
+// currentBlock returns the block that has replaced b, or else b.
+func (h *History) currentBlock(b *block) *block {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if i := slices.IndexFunc(h.mu.files, func(f *file) bool { return f.first == b.file }); i >= 0 {
+		for _, other := range h.mu.files[i].blocks {
+			if other.first == b.first && other.last == b.last {
+				return other
+			}
+		}
+	}
+	return b
+}
+
+func (h *History) readRecords(b *block) ([]byte, error) {
 	f, err := h.o.FS.Open(h.path(indexName, b.file))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
+	return b.readFrom(f)
+}
+
+func (b *block) readFrom(f vfs.File) ([]byte, error) {
 	records := make([]byte, b.size)
 	if _, err := f.ReadAt(records, b.offset); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	if checksum(records) != b.sum {
-		return nil, fmt.Errorf("%w: %s", errDamaged, h.path(indexName, b.file))
+		return nil, fmt.Errorf("%w: the block of entry %d in the file %016x", errDamaged, b.first, b.file)
 	}
 	return records, nil
 }
@@ -178,9 +235,9 @@ func (h *History) writeBlock(b *block) (_ *block, err error) {
 		w.file = &file{first: b.first, loaded: true}
 	}
 	written := *b
+	data := written.encode()
 	written.records, written.file, written.offset = nil, w.file.first, w.file.size+headerSize
-	written.size, written.sum = uint32(len(b.records)), checksum(b.records)
-	if _, err := w.out.Write(append(written.header(), b.records...)); err != nil { // the file system may modify its argument
+	if _, err := w.out.Write(data); err != nil {
 		if w.file.size == 0 {
 			err = errors.Join(err, h.o.FS.Remove(h.path(indexName, b.first)))
 		}
@@ -221,9 +278,10 @@ func (h *History) closeFile(durably bool) (err error) {
 	return err
 }
 
-// sync makes the sealed files durable, and links the segments that have their entries.
+// sync makes the sealed files and the agenda durable, and links the segments that have their entries.
 func (h *History) sync() {
 	h.write()
+	h.warn(h.saveAgenda())
 	lender, lends := h.lender()
 	err := disk.MakeDir(h.o.FS, h.dir, 0o750)
 	if err == nil && lends {

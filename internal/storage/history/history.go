@@ -43,8 +43,21 @@ type History struct {
 	log     atomic.Pointer[Log]
 	horizon atomic.Uint64 // see store.Recorder
 	noted   atomic.Int64  // see Noted
+	begun   atomic.Uint64 // the last entry with an event, which may not be settled yet
 	wake    chan struct{} // blocks wait for the disk
 	warned  atomic.Int64  // when the last failure was logged
+
+	prunable      chan struct{} // Trim has found that a pruning is due
+	pruneFailed   atomic.Int64  // when the last pruning failed
+	pruneFailures int           // in a row; only pruneIfNeeded uses it
+
+	saving sync.Mutex // held while the agenda is written
+	// agenda follows all other locks.
+	agenda struct {
+		sync.Mutex
+		agenda
+		changed bool // since it was written
+	}
 
 	// writing is held during the I/O of the writer. It precedes mu.
 	writing struct {
@@ -52,7 +65,7 @@ type History struct {
 		out  vfs.File // nil between two files
 		file *file
 	}
-	removing sync.Mutex // held while files are removed; it precedes mu
+	removing sync.Mutex // held while files are removed or replaced; it precedes mu
 
 	// mu is never held during I/O.
 	mu struct {
@@ -69,10 +82,11 @@ type History struct {
 // Open opens the history in dir, and makes it the recorder of s, which must not have applied an entry yet. It discards
 // the records beyond the state of s, because the log is applied again from there.
 func Open(dir string, s *store.Store, o Options) *History {
-	h := &History{o: o, dir: dir, store: s, wake: make(chan struct{}, 1)}
+	h := &History{o: o, dir: dir, store: s, wake: make(chan struct{}, 1), prunable: make(chan struct{}, 1)}
 	applied, _, _ := s.Applied()
 	h.warn(h.findFiles(applied))
-	r := &recorder{h: h, at: h.now(), places: map[placeKey]uint64{}, actors: map[uint64]*actor{}}
+	r := newRecorder(h)
+	r.at, r.since = h.now(), h.openAgenda(applied)
 	if blocks, _ := h.readBlocks(applied + 1); len(blocks) > 0 { // without that file, the first events lack their clients
 		if records, err := h.recordsOf(blocks[0]); err == nil {
 			r.resume(blocks[0], records)
@@ -80,7 +94,10 @@ func Open(dir string, s *store.Store, o Options) *History {
 	}
 	h.horizon.Store(uint64(applied + 1))
 	r.begin(applied + 1)
-	r.openFile(applied + 1)
+	if r.since == 0 {
+		r.openFile(applied + 1)
+	}
+	r.Settle(applied)
 	s.SetRecorder(r)
 	return h
 }
@@ -97,7 +114,7 @@ func (h *History) lender() (wal.Lender, bool) {
 	return wal.Lender{}, false
 }
 
-// Run writes the index and removes expired files until ctx is done.
+// Run writes the index and removes what is expired or erased, until ctx is done.
 func (h *History) Run(ctx context.Context) error {
 	var expiring sync.WaitGroup
 	defer expiring.Wait()
@@ -128,10 +145,22 @@ func (h *History) publish(done, open *block) {
 		return
 	}
 	h.mu.unwritten, h.mu.waiting = append(h.mu.unwritten, done), h.mu.waiting+len(done.records)
+	signal(h.wake)
+}
+
+func signal(c chan<- struct{}) {
 	select {
-	case h.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
+}
+
+// unapplied returns the erasures that the index files may lack, or nil.
+func (h *History) unapplied() *erasures {
+	if a := h.currentAgenda(); a.Due != 0 {
+		return a.Erasures
+	}
+	return nil
 }
 
 // Noted returns the time of the last note that the history has recorded, in milliseconds since 1970, or 0. h may be nil.
@@ -182,7 +211,7 @@ func (h *History) reachLocked() (first wal.Index, since int64) {
 func (h *History) now() int64 { return h.o.Now().UnixMilli() }
 
 // step is the precision with which the history expires.
-func (h *History) step() time.Duration { return max(h.o.Retention/24, time.Second) }
+func (h *History) step() time.Duration { return min(max(h.o.Retention/24, time.Second), time.Hour) }
 
 // expiredBefore returns the time before which the history has expired. The extra step lets a reader ask for the whole retention.
 func (h *History) expiredBefore() int64 { return h.now() - (h.o.Retention + h.step()).Milliseconds() }

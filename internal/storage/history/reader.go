@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sort"
@@ -23,8 +24,10 @@ type reader struct {
 
 	entries map[wal.Index][]byte
 	cached  int
-	segment *wal.LentSegment // the last one that was read, or nil
-	first   wal.Index        // of segment
+
+	first   wal.Index // of the segment that was read last, which is open in one of two forms, or 0
+	segment *wal.LentSegment
+	extract *extract
 }
 
 func (h *History) newReader() *reader {
@@ -34,8 +37,11 @@ func (h *History) newReader() *reader {
 func (r *reader) close() {
 	if r.segment != nil {
 		r.h.warn(r.segment.Close())
-		r.segment = nil
 	}
+	if r.extract != nil {
+		r.h.warn(r.extract.file.Close())
+	}
+	r.first, r.segment, r.extract = 0, nil, nil
 }
 
 // blockAt returns the position of the first block that ends at or after an entry.
@@ -57,11 +63,14 @@ func (r *reader) blockOf(i wal.Index) *block {
 
 // scan returns a scanner for a block.
 func (r *reader) scan(b *block) (*scanner, error) {
+	unapplied := r.h.unapplied() // before the file is read, which a pruning may replace meanwhile
 	records, err := r.h.recordsOf(b)
 	if r.h.warn(unlessMissing(err)); err != nil {
 		return nil, err
 	}
-	return newScanner(b, records), nil
+	s := newScanner(b, records)
+	s.erasures = unapplied
+	return s, nil
 }
 
 // firstEntry is the first entry that can have an event. The bootstrap of a cluster takes entry 1.
@@ -93,14 +102,13 @@ func (r *reader) bytes(s store.Span) ([]byte, error) {
 	case s.Size > store.PartSize:
 		return r.uploaded(s)
 	}
-	data, err := r.entry(s.Entry)
-	if err != nil {
-		return nil, err
+	p := piece{s.Entry, s.Offset, s.Size}
+	if l := r.h.log.Load(); l != nil && r.entries[p.entry] == nil {
+		if data, err := (*l).Entry(p.entry); err == nil {
+			r.remember(p.entry, data)
+		}
 	}
-	if end := uint64(s.Offset) + uint64(s.Size); end <= uint64(len(data)) {
-		return data[s.Offset:end:end], nil
-	}
-	return nil, fmt.Errorf("%w: entry %d is too short", errDamaged, s.Entry)
+	return r.lent(p)
 }
 
 // uploaded joins the parts of a large body.
@@ -130,44 +138,57 @@ func (r *reader) uploaded(whole store.Span) ([]byte, error) {
 	return nil, errNotKept
 }
 
-func (r *reader) entry(i wal.Index) (data []byte, err error) {
-	if data, known := r.entries[i]; known {
-		return data, nil
-	}
-	l := r.h.log.Load()
-	if l != nil {
-		data, err = (*l).Entry(i)
-	}
-	if l == nil || err != nil {
-		if data, err = r.lentEntry(i); err != nil {
-			return nil, err
-		}
-	}
+func (r *reader) remember(i wal.Index, data []byte) {
 	if r.cached += len(data); r.cached > maxCached {
 		clear(r.entries)
 		r.cached = len(data)
 	}
 	r.entries[i] = data
-	return data, nil
 }
 
-// lentEntry reads only entries that the index covers. A segment that a snapshot has replaced can end with entries that were never committed.
-func (r *reader) lentEntry(i wal.Index) (data []byte, err error) {
-	var first wal.Index
-	r.h.mu.Lock()
-	if k, _ := r.h.segmentLocked(i + 1); k > 0 {
-		first = r.h.mu.segments[k-1].first
-	}
-	r.h.mu.Unlock()
-	if first == 0 || r.blockOf(i) == nil {
-		return nil, errNotKept
-	}
-	if r.segment == nil || r.first != first {
-		r.close()
-		if r.segment, err = wal.OpenLent(r.h.o.FS, r.h.dir, first); err != nil {
+// lent returns the bytes of a piece from the reader's entries, or else from the history's segments.
+func (r *reader) lent(p piece) ([]byte, error) {
+	data, known := r.entries[p.entry]
+	if !known {
+		err := r.open(p.entry)
+		if err != nil {
 			return nil, err
 		}
-		r.first = first
+		if r.extract != nil {
+			return r.extract.read(p)
+		}
+		if data, err = r.segment.Entry(p.entry); err != nil {
+			return nil, err
+		}
+		r.remember(p.entry, data)
 	}
-	return r.segment.Entry(i)
+	if end := uint64(p.offset) + uint64(p.size); end <= uint64(len(data)) {
+		return data[p.offset:end:end], nil
+	}
+	return nil, fmt.Errorf("%w: entry %d is too short", errDamaged, p.entry)
+}
+
+// open opens the segment of an entry, if the index covers it. A segment that a snapshot has replaced can end with entries that were never committed.
+func (r *reader) open(i wal.Index) (err error) {
+	var s *segment
+	r.h.mu.Lock()
+	if k, _ := r.h.segmentLocked(i + 1); k > 0 {
+		s = r.h.mu.segments[k-1]
+	}
+	r.h.mu.Unlock()
+	if s == nil || r.blockOf(i) == nil {
+		return errNotKept
+	}
+	if r.first == s.first {
+		return nil
+	}
+	r.close()
+	if r.segment, err = wal.OpenLent(r.h.o.FS, r.h.dir, s.first); err != nil { // a file can only become an extract, and never the reverse
+		var failed error
+		if r.extract, failed = r.h.openExtract(s); r.extract == nil {
+			return cmp.Or(failed, err)
+		}
+	}
+	r.first = s.first
+	return nil
 }

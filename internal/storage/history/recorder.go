@@ -28,6 +28,11 @@ type recorder struct {
 	at       int64     // of the last event
 	overhead int       // bytes of the open block's places and actors
 
+	begun wal.Index  // see History.begun
+	since int64      // see agenda.Since; 0 once the history has begun
+	waste [2]stretch // in earlier files, and in the current one
+	keys  [4 * keySize]byte
+
 	remark    remark // the open block's last
 	places    map[placeKey]uint64
 	lastPlace placeKey
@@ -58,6 +63,10 @@ type actor struct {
 	spelled int64  // when
 	serial  uint64 // of the last block that lists it
 	index   uint64 // in that block
+}
+
+func newRecorder(h *History) *recorder {
+	return &recorder{h: h, places: map[placeKey]uint64{}, actors: map[uint64]*actor{}}
 }
 
 // begin starts a block, which continues the time of the previous one.
@@ -98,6 +107,52 @@ func (r *recorder) resume(b *block, records []byte) {
 }
 
 func (r *recorder) Record(e *store.Event) {
+	if e.Entry != r.begun {
+		r.begun = e.Entry
+		r.h.begun.Store(uint64(e.Entry))
+		if r.since != 0 && e.Remark.At >= min(r.since, r.h.now()) {
+			r.since = 0
+		}
+	}
+	if r.since != 0 {
+		return
+	}
+	if e.Remark.Erases {
+		e = r.erased(*e)
+	}
+	r.add(e, appendKeys(r.keys[:0], e))
+}
+
+// erased returns what the history keeps of an event whose note erases.
+func (r *recorder) erased(e store.Event) *store.Event {
+	switch e.Kind {
+	case store.Left:
+		r.Erase(e.Entry, &store.Erasure{Copies: []store.Copy{{Home: e.Place.Home, Seq: e.Pos.Seq}}})
+	case store.Cancelled:
+		r.Erase(e.Entry, &store.Erasure{Copies: []store.Copy{{Seq: jobID(e.Job).seq}}})
+	case store.Emptied:
+	default:
+		return &e
+	}
+	if len(e.Remark.Cause) > 0 {
+		r.Waste(e.Entry)
+	}
+	e.Remark, e.Header = store.Remark{At: e.Remark.At, Reason: reasonErased}, store.Span{}
+	return &e
+}
+
+func (r *recorder) Erase(entry wal.Index, e *store.Erasure) { r.h.erase(entry, e) }
+
+func (r *recorder) Waste(entry wal.Index) {
+	if entry < r.opened {
+		r.waste[0].include(entry)
+	} else {
+		r.waste[1].include(entry)
+	}
+}
+
+// add appends the record of an event to the open block.
+func (r *recorder) add(e *store.Event, keys []byte) {
 	if e.Entry != r.entry {
 		r.open.records = binary.AppendUvarint(append(r.open.records, kindEntry), uint64(e.Entry-r.entry))
 		r.entry = e.Entry
@@ -105,24 +160,24 @@ func (r *recorder) Record(e *store.Event) {
 	r.addRemark(&e.Remark)
 	switch e.Kind {
 	case store.Scheduled, store.Cancelled:
-		r.open.records = appendHeader(binary.AppendUvarint(append(r.open.records, byte(e.Kind)), uint64(e.Job)), e)
+		r.open.records = appendHeader(binary.AppendUvarint(append(r.open.records, byte(e.Kind)), uint64(e.Job)), e, keys)
 	case store.Uploaded:
 		r.open.records = appendSpan(appendSpan(append(r.open.records, byte(e.Kind)), &e.Whole, e.Entry), &e.Body, e.Entry)
 	default:
 		place := r.placeIndex(&e.Place)
-		r.open.records = appendQueueEvent(binary.AppendUvarint(append(r.open.records, byte(e.Kind)), place), e)
+		r.open.records = appendQueueEvent(binary.AppendUvarint(append(r.open.records, byte(e.Kind)), place), e, keys)
 	}
 }
 
-func appendQueueEvent(b []byte, e *store.Event) []byte {
+func appendQueueEvent(b []byte, e *store.Event, keys []byte) []byte {
 	if e.Kind != store.Emptied {
 		b = binary.AppendUvarint(append(b, byte(e.Pos.Lane)), uint64(e.Pos.Seq))
 	}
 	switch e.Kind {
 	case store.Enqueued:
-		return appendSpan(appendHeader(b, e), &e.Body, e.Entry)
+		return appendSpan(appendHeader(b, e, keys), &e.Body, e.Entry)
 	case store.Left:
-		return appendHeader(binary.AppendUvarint(b, uint64(e.Entry-e.Arrived)), e)
+		return appendHeader(binary.AppendUvarint(b, uint64(e.Entry-e.Arrived)), e, keys)
 	}
 	return b
 }
@@ -203,6 +258,11 @@ func (r *recorder) placeIndex(p *store.Holder) uint64 {
 }
 
 func (r *recorder) Settle(index wal.Index) {
+	if r.since != 0 { // no block covers the entry
+		r.begin(index + 1)
+		r.opened = index + 1
+		r.h.horizon.Store(uint64(index + 1))
+	}
 	r.open.last = max(r.open.last, index)
 	if size := len(r.open.records); size-r.overhead < blockSize && size < 4*blockSize {
 		r.h.publish(nil, &r.open)
@@ -215,7 +275,9 @@ func (r *recorder) Settle(index wal.Index) {
 }
 
 // Skip forgets the actors, whose numbers may belong to another term now.
-func (r *recorder) Skip(index wal.Index) {
+func (r *recorder) Skip(index, lastErasure wal.Index) {
+	r.h.changeAgenda(func(a *agenda) { a.skip(index, lastErasure) })
+	r.Waste(r.open.last) // the replaced log may have had further entries
 	r.at = r.h.now()
 	clear(r.actors)
 	r.h.horizon.Store(uint64(index + 1))
@@ -223,6 +285,8 @@ func (r *recorder) Skip(index wal.Index) {
 }
 
 func (r *recorder) Seal() {
+	r.h.addWaste(r.waste[0], r.waste[1])
+	r.waste = [2]stretch{}
 	if r.open.last >= r.opened {
 		r.openFile(r.open.last + 1)
 	}

@@ -80,16 +80,19 @@ type searcher struct {
 	ids     [2]map[string]bool // the messages that are followed, and those among them that only correlate
 	current *Subject           // of the last arrival, or nil
 	pending map[store.QueueID]map[store.Seq]*followed
+	erased  map[string]wal.Index // by message id; see noteErased
 }
 
 type followed struct {
 	*Subject
-	purged bool // a consumer can still acknowledge it
+	arrived   wal.Index
+	continues bool // see record.mayContinue
+	purged    bool // it is in the bin, or a consumer can still acknowledge it
 }
 
 // searchLocal searches this node's files for the entries up to through.
 func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index) Found {
-	s := &searcher{reader: h.newReader(), q: q, ids: [2]map[string]bool{{}, {}}, pending: map[store.QueueID]map[store.Seq]*followed{}}
+	s := &searcher{reader: h.newReader(), q: q, ids: [2]map[string]bool{{}, {}}, pending: map[store.QueueID]map[store.Seq]*followed{}, erased: map[string]wal.Index{}}
 	defer s.close()
 	s.keys = newKeySet(slices.Concat(q.IDs, q.CorrelationIDs, []string{q.TraceID})...)
 	for k, next := 0, wal.Index(firstEntry); next <= through; k++ {
@@ -108,6 +111,7 @@ func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index)
 		}
 		next = max(next, b.last+1)
 	}
+	s.dropEarlierStations()
 	s.dropExpired()
 	return s.Found
 }
@@ -170,33 +174,30 @@ func (s *searcher) identify(r *record) bool {
 
 func (s *searcher) follow(r *record) {
 	switch r.kind {
-	case store.Scheduled, store.Cancelled:
-		if s.current != nil {
-			s.add(r, s.current, Step{Kind: r.kind, Job: r.job})
-		}
-	case store.Enqueued, store.Copied:
-		if s.current != nil && !r.place.InBin && !r.place.Subscription.IsInternal() {
-			if s.pending[r.place.Home] == nil {
-				s.pending[r.place.Home] = map[store.Seq]*followed{}
-			}
-			s.pending[r.place.Home][r.pos.Seq] = &followed{Subject: s.current}
-			s.add(r, s.current, Step{Kind: store.Enqueued, Place: *r.place, Seq: r.pos.Seq})
+	case store.Scheduled, store.Cancelled, store.Enqueued, store.Copied:
+		if s.current != nil && r.reason != reasonErased {
+			s.arrive(r, &followed{s.current, r.entry, r.mayContinue(), r.isArrival() && r.place.InBin})
 		}
 	case store.Left:
 		subject := s.current
 		if f := s.pending[r.place.Home][r.pos.Seq]; f != nil {
-			subject = f.Subject
+			if subject = f.Subject; r.erased {
+				s.noteErased(f)
+			}
 			if delete(s.pending[r.place.Home], r.pos.Seq); len(s.pending[r.place.Home]) == 0 {
 				delete(s.pending, r.place.Home)
 			}
 		}
-		isExit := !r.place.InBin || r.reason == store.ReasonConsumed
+		isExit := !r.place.InBin || r.reason == store.ReasonConsumed || r.erased
 		if subject != nil && isExit && !r.place.Subscription.IsInternal() {
 			s.leave(r, subject, r.pos.Seq)
 		}
 	case store.Emptied:
 		for seq, f := range s.pending[r.place.Home] {
-			if !f.purged {
+			if r.erased {
+				s.noteErased(f)
+			}
+			if !f.purged || r.erased {
 				f.purged = true
 				s.leave(r, f.Subject, seq)
 			}
@@ -204,9 +205,26 @@ func (s *searcher) follow(r *record) {
 	}
 }
 
-// leave adds the exit of a copy. A hidden exit hides the arrival too.
+// arrive adds an arrival or an event of a job.
+func (s *searcher) arrive(r *record, f *followed) {
+	switch {
+	case r.erased:
+		s.noteErased(f)
+	case !r.isArrival():
+		s.add(r, f.Subject, Step{Kind: r.kind, Job: r.job})
+	case !r.place.Subscription.IsInternal():
+		if s.pending[r.place.Home] == nil {
+			s.pending[r.place.Home] = map[store.Seq]*followed{}
+		}
+		if s.pending[r.place.Home][r.pos.Seq] = f; !f.purged {
+			s.add(r, f.Subject, Step{Kind: store.Enqueued, Place: *r.place, Seq: r.pos.Seq})
+		}
+	}
+}
+
+// leave adds the exit of a copy. A hidden or erased exit hides the arrival too.
 func (s *searcher) leave(r *record, subject *Subject, seq store.Seq) {
-	if r.hidden {
+	if r.hidden || r.erased {
 		s.Steps = slices.DeleteFunc(s.Steps, func(e Step) bool { return e.Place.Home == r.place.Home && e.Seq == seq })
 	} else {
 		s.add(r, subject, Step{Kind: store.Left, Place: *r.place, Seq: seq})

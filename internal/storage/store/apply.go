@@ -47,7 +47,7 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 		o := &s.scratch.ops[i]
 		switch o.typ {
 		case opNote:
-			s.recording.note(o)
+			s.applyNote(index, o)
 			continue
 		case opCommit:
 			r.Ops = s.commitStage(index, o, r.Ops)
@@ -57,6 +57,9 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 			continue
 		}
 		r.Ops = append(r.Ops, s.applyOp(index, offset, o))
+		if len(o.header) > 0 && r.Ops[len(r.Ops)-1].Code != Done {
+			s.recording.wasted(bodyID{})
+		}
 	}
 	s.mu.active.log += int64(len(batch))
 	s.mu.Unlock()
@@ -118,6 +121,7 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 		return s.applyDrop(at, o)
 	case opTermRecord:
 		s.scratch.observation.TermRecord = true
+		s.recording.newTerm()
 		return s.applyTermRecord(at, o)
 	case opLimits:
 		s.mu.producers.limit = o.n
@@ -136,6 +140,8 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 	case opLevel:
 		s.mu.level = max(s.mu.level, o.n)
 		return Outcome{Index: at}
+	case opErase:
+		return s.applyErase(at, o.erasure)
 	case opSetRecord:
 		s.mu.records = s.mu.records.with(string(o.name), string(o.body))
 		return Outcome{Index: at}
@@ -278,10 +284,12 @@ func (s *Store) enqueue(at wal.Index, o *op, src bodySource) Outcome {
 	out := Outcome{Index: at}
 	live := s.resolve(o, &out)
 	if live == 0 {
+		s.recording.wasted(src.id)
 		out.Code = NoQueue
 		return out
 	}
 	if !s.admit(o) {
+		s.recording.wasted(src.id)
 		return Outcome{Code: Duplicate, Queue: out.Queue, Index: at}
 	}
 	e := s.newEntry(at, o, &src, live)

@@ -399,7 +399,7 @@ func (b *Batch) LimitIDs(ids uint64) {
 func (b *Batch) Level(level uint64) {
 	b.raisesLevel = true
 	if level >= recordsVersion { // an earlier release stops here, and so cannot ignore what follows
-		b.version = max(b.version, recordsVersion)
+		b.version = max(b.version, byte(min(level, FormatLevel)))
 	}
 	b.begin(opLevel, uvarintLen(level))
 	b.uvarint(level)

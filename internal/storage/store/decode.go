@@ -169,7 +169,7 @@ func (o *op) decode(r *reader, nested bool) error {
 		o.queue, o.on = QueueID(r.Uvarint()), r.bool()
 	case opSchedule, opFire, opUnschedule:
 		o.decodeJob(r)
-	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opMark,
+	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opMark, opErase,
 		opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch, opBin:
 		if nested {
 			return fmt.Errorf("%w: not allowed within a transaction", ErrMalformed)
@@ -215,6 +215,8 @@ func (o *op) decodeControl(r *reader) error {
 		o.name, o.body = r.bytes(MaxRecordName), r.bytes(MaxRecord)
 	case opBin:
 		o.decodeBin(r)
+	case opErase:
+		o.erasure = r.erasure()
 	}
 	return r.end()
 }

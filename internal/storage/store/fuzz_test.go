@@ -36,6 +36,7 @@ func FuzzBatch(f *testing.F) {
 	b.Shift(3, Pos{2, 1}, 1, 0, 2, []byte("h3"))
 	b.Bin(1, HowRemoved, "user", 8)
 	b.Bin(1, HowDeleted, "user", -9)
+	b.Erase(Erasure{Copies: []Copy{{1, 2}}, Past: Past{OneSubscription, "n", "c", 2, 9}})
 	f.Add(bytes.Clone(frame(b.buf, b.version, b.Len())))
 	p := proposal{}
 	ops := b.buf[batchHeadSize:b.ends[4]]

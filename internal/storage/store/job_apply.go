@@ -62,6 +62,7 @@ func (s *Store) applySchedule(at wal.Index, offset int, o *op) Outcome {
 // schedule creates a job for a scheduled message.
 func (s *Store) schedule(at wal.Index, o *op, src bodySource) Outcome {
 	if !s.admit(o) {
+		s.recording.wasted(src.id)
 		return Outcome{Code: Duplicate, Index: at}
 	}
 	s.mu.lastJob++

@@ -5,14 +5,15 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// A Note says when, why and for whom the following operations of a batch happen. It changes no state and has no
-// outcome. The store only passes it to its Recorder.
+// A Note says when, why and for whom the following operations of a batch happen. It has no outcome, and changes no
+// state except for Store.LastErasure. The store passes it to its Recorder.
 //
 //	uvarint  time
 //	byte     reason
-//	byte     flags: 1 hidden, 2 a client follows, 4 a cause follows
+//	byte     flags: 1 hidden, 2 a client follows, 4 a cause follows, 8 erases
 //	uvarint  number of the actor
 //	[string  the client's five strings] [string cause]
 type Note struct {
@@ -20,6 +21,7 @@ type Note struct {
 	Actor  *Actor // nil for the broker itself
 	Reason uint8  // why messages leave their queue; opaque, except for ReasonConsumed
 	Hidden bool   // the messages that leave must not be shown
+	Erases bool   // the messages and jobs that leave are erased; needs ErasureLevel
 	Cause  string
 }
 
@@ -30,6 +32,7 @@ const (
 	noteHidden = 1 << iota
 	noteClient
 	noteCause
+	noteErases
 )
 
 // maxNoteText is the number of bytes that a note keeps of each text.
@@ -104,6 +107,9 @@ func (b *Batch) addNote(n int) {
 	if note.Cause != "" {
 		flags |= noteCause
 	}
+	if note.Erases {
+		flags, b.version = flags|noteErases, max(b.version, ErasureLevel)
+	}
 	p := binary.AppendUvarint(space[:0], uint64(note.At))
 	p = binary.AppendUvarint(append(p, note.Reason, flags), number)
 	if flags&noteClient != 0 {
@@ -132,6 +138,13 @@ func (n *batchNotes) proposed() {
 	}
 }
 
+// applyNote applies a note. Store.mu is held.
+func (s *Store) applyNote(at wal.Index, o *op) {
+	if s.recording.note(o); s.recording.event.Remark.Erases {
+		s.applyErase(at, new(Erasure))
+	}
+}
+
 // A Remark is a Note as the log has it. Operations without a note have the zero value.
 type Remark struct {
 	At     int64
@@ -139,15 +152,16 @@ type Remark struct {
 	Client []byte // see DecodeClient; empty for the broker, and if an earlier note has spelled out the Actor
 	Reason uint8
 	Hidden bool
+	Erases bool
 	Cause  []byte
 }
 
-// decode reads the payload of a note. A malformed one leaves fields empty, because no state depends on it.
+// decode reads the payload of a note. A malformed one leaves fields empty, in the same way on every node.
 func (m *Remark) decode(payload []byte) {
 	r := varint.Reader{B: payload}
 	*m = Remark{At: int64(r.Uvarint()), Reason: r.Byte()}
 	flags := r.Byte()
-	m.Hidden, m.Actor = flags&noteHidden != 0, r.Uvarint()
+	m.Hidden, m.Erases, m.Actor = flags&noteHidden != 0, flags&noteErases != 0, r.Uvarint()
 	if flags&noteClient != 0 {
 		m.Client = r.Bytes()
 	}

@@ -46,6 +46,8 @@ const (
 	opMark      opType = 38 // queue, marks
 	opNote      opType = 39 // see Note; without an outcome
 
+	opErase opType = 40 // see Erasure
+
 	// The following values are reserved. They all belong to version 3, so that a cluster raises its
 	// format level only once:
 	//
@@ -68,13 +70,15 @@ var opNames = [...]string{
 	opTermRecord: "reign", opLimits: "limits", opPause: "pause", opDeleteIdle: "delete-idle-queue",
 	opSchedule: "schedule", opFire: "fire", opUnschedule: "unschedule",
 	opBin: "bin", opShift: "shift", opTargets: "targets",
-	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record", opMark: "mark", opNote: "note",
+	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level", opSetRecord: "set-record", opMark: "mark", opNote: "note", opErase: "erase",
 	opPrepare: "prepare", opCommitBranch: "commit-branch", opRollbackBranch: "rollback-branch", opForgetBranch: "forget-branch",
 }
 
 // since returns the batch version that introduced the operation.
 func (t opType) since() byte {
 	switch {
+	case t == opErase:
+		return ErasureLevel
 	case t == opSetRecord, t == opMark, t == opNote:
 		return recordsVersion
 	case t == opTargets:
@@ -90,7 +94,7 @@ func (t opType) since() byte {
 // stageable reports whether a batch with the operation can be staged.
 func (t opType) stageable() bool {
 	switch t {
-	case opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opMark, opBin, opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
+	case opTermRecord, opLimits, opLimitIDs, opLevel, opSetRecord, opMark, opErase, opBin, opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch:
 		return false
 	}
 	return true
@@ -101,7 +105,7 @@ const batchMagic = 0xB7
 // FormatLevel is the format level of this release. One ordered number gates all formats that nodes
 // share: operations, stored messages, snapshots and the calls between nodes. A node reports it to its
 // peers, and the master records it in the log; see Batch.Level.
-const FormatLevel = 8
+const FormatLevel = 9
 
 // PreviousLevel is the format level of the previous release, which is the lowest that a peer may have. It
 // equals FormatLevel until this release adds a format.
@@ -113,9 +117,10 @@ const (
 	branchVersion  = 3 // XA branches and the bin
 	wideVersion    = 7 // a message for more than MaxTargets queues
 	recordsVersion = 8 // cluster records, marks, notes, long selectors and the volatile queues of the bin
+	ErasureLevel   = 9 // Batch.Erase and Note.Erases
 )
 
-var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion}
+var batchVersions = []byte{1, baseVersion, branchVersion, wideVersion, recordsVersion, ErasureLevel}
 
 // Limits of the format. They keep a log entry within 1 MiB.
 const (
@@ -173,6 +178,7 @@ type op struct {
 	xid      *Xid      // operations on branches
 	marks    marks.Set // mark
 	how      How       // bin
+	erasure  *Erasure  // erase
 	once     []byte    // enqueue, schedule: message ID for duplicate detection; may be empty
 }
 

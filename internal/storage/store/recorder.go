@@ -13,10 +13,14 @@ type Recorder interface {
 	Record(e *Event)
 	// Meet reports a note that spells out an actor. Later notes rely on it, even if its operations have no effect.
 	Meet(m *Remark)
+	// Erase reports an erasure. For a note that erases, e is empty, and the events that follow have that remark.
+	Erase(entry wal.Index, e *Erasure)
+	// Waste says that an entry has bytes of a message that no event locates, such as a duplicate.
+	Waste(entry wal.Index)
 	// Settle ends an entry.
 	Settle(index wal.Index)
-	// Skip says that a snapshot has replaced the entries up to index.
-	Skip(index wal.Index)
+	// Skip says that a snapshot has replaced the entries up to index. lastErasure is that of the snapshot.
+	Skip(index, lastErasure wal.Index)
 	// Seal says that the store is about to make its state durable, up to the last settled entry.
 	Seal()
 	// Sync follows Seal. When it returns, the sealed entries may never be applied again, and the log may drop them.
@@ -73,16 +77,21 @@ type Span struct {
 type recording struct {
 	to     Recorder // may be nil
 	event  Event
-	base   int   // offset of the batch in its entry
-	staged bool  // the operations come from earlier entries
-	at     int64 // if not 0, it replaces the time of the notes
+	before wal.Index // the entry of the previous batch
+	base   int       // offset of the batch in its entry
+	staged bool      // the operations come from earlier entries
+	at     int64     // if not 0, it replaces the time of the notes
 }
 
 // SetRecorder sets the store's recorder. It must be called before the first Apply.
-func (s *Store) SetRecorder(r Recorder) { s.recording.to = r }
+func (s *Store) SetRecorder(r Recorder) {
+	s.recording.to = r
+	s.recording.event.Entry, _, _ = s.Applied()
+}
 
 // beginBatch forgets the note of the previous batch. Below the level of notes, this node's clock replaces the master's.
 func (r *recording) beginBatch(index wal.Index, offset int, level uint64) {
+	r.before = r.event.Entry
 	r.event.Entry, r.event.Remark, r.base, r.staged, r.at = index, Remark{}, offset, false, 0
 	if level < recordsVersion && r.to != nil {
 		r.event.Remark.At = time.Now().UnixMilli()
@@ -193,6 +202,33 @@ func (r *recording) uploaded(whole, part bodyID, size int) {
 	}
 }
 
+func (r *recording) erased(e *Erasure) {
+	if r.to != nil {
+		r.to.Erase(r.event.Entry, e)
+	}
+}
+
+// wasted reports a message that has no effect. Its header is in the current entry. body may be zero.
+func (r *recording) wasted(body bodyID) {
+	if r.to == nil {
+		return
+	}
+	if r.to.Waste(r.event.Entry); body.index != 0 {
+		r.to.Waste(body.index)
+	}
+}
+
+// stagedOp reports the header of a staged operation, unless the event of its commit will locate a body in the same entry.
+func (r *recording) stagedOp(o *op) {
+	located := o.typ == opEnqueue && len(o.body) > 0
+	if len(o.header) > 0 && o.typ != opNote && !located {
+		r.wasted(bodyID{})
+	}
+}
+
+// newTerm reports the end of the previous term, which messages may follow in the log's files that were never committed.
+func (r *recording) newTerm() { r.wasted(bodyID{index: r.before}) }
+
 // horizon returns the entry before which a removal needs the header of its message.
 func (r *recording) horizon() wal.Index {
 	if r.to == nil {
@@ -207,9 +243,9 @@ func (r *recording) settle(index wal.Index) {
 	}
 }
 
-func (r *recording) skip(index wal.Index) {
+func (r *recording) skip(index, lastErasure wal.Index) {
 	if r.to != nil {
-		r.to.Skip(index)
+		r.to.Skip(index, lastErasure)
 	}
 }
 

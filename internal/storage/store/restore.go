@@ -81,7 +81,7 @@ func (s *Store) Restore(dir string) error {
 		return err
 	}
 	old := s.swap(next.ix, next.st)
-	s.recording.skip(next.st.applied)
+	s.recording.skip(next.st.applied, s.LastErasure())
 	next.ix.compactions.allow()
 	s.writer.start(s)
 	signal(s.refill)

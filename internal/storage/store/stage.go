@@ -147,6 +147,7 @@ func (s *Store) stageOp(st *stage, at wal.Index, offset int, o *op) stagedOp {
 	so := stagedOp{op: *o}
 	so.header, so.targets, so.name = slices.Clone(o.header), slices.Clone(o.targets), slices.Clone(o.name)
 	so.spec, so.once, so.body = slices.Clone(o.spec), slices.Clone(o.once), nil
+	s.recording.stagedOp(o)
 	if !o.hasBody() {
 		return so
 	}
@@ -185,12 +186,12 @@ func (s *Store) applyTransaction(at wal.Index, st *stage, wall int64, outs []Out
 	s.recording.beginStaged(wall)
 	for so := range st.joined {
 		if so.typ == opNote {
-			s.recording.note(&so.op)
+			s.applyNote(at, &so.op)
 		} else {
 			outs = append(outs, s.applyStaged(at, so))
 		}
 	}
-	s.dropStage(st)
+	s.endStage(st)
 	return append(outs, Outcome{Index: at})
 }
 
@@ -207,8 +208,18 @@ func (s *Store) applyStaged(at wal.Index, so *stagedOp) Outcome {
 	return s.applyOp(at, 0, &so.op)
 }
 
-// dropStage discards a staged transaction and releases its bodies.
+// dropStage discards a staged transaction.
 func (s *Store) dropStage(st *stage) {
+	for i := range st.ops {
+		if so := &st.ops[i]; so.hasBody() {
+			s.recording.wasted(so.src)
+		}
+	}
+	s.endStage(st)
+}
+
+// endStage removes a staged transaction and releases its bodies.
+func (s *Store) endStage(st *stage) {
 	d := s.stageDelta(st.id, st)
 	d.wipe = d.existed
 	for i := range st.ops {
