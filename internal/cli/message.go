@@ -60,10 +60,10 @@ type messageRoute func(args []string, query url.Values) ([]string, error)
 // listMessages completes c as a command that lists messages.
 func listMessages(c *cobra.Command, columns table[api.Message], route messageRoute) *cobra.Command {
 	l := listingOf(c)
-	filter := messageFilterOf(c, "list")
+	filter := filterOf(c, "list")
 	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		query := filter()
+		query := filter.Query()
 		if wantsJSON(c.Context()) {
 			query.Set("whole", "true")
 		}
@@ -79,16 +79,6 @@ func listMessages(c *cobra.Command, columns table[api.Message], route messageRou
 		return cmp.Or(err, found.Omissions())
 	}
 	return c
-}
-
-// messageFilterOf adds the flags that select messages to c. The result returns them as a query.
-func messageFilterOf(c *cobra.Command, verb string) func() url.Values {
-	selector := c.Flags().String("selector", "", verb+" only messages that match this selector, such as \"JMSPriority > 4\"")
-	correlation := c.Flags().String("correlation-id", "", verb+" only messages with this JMSCorrelationID")
-	text := c.Flags().String("text", "", verb+" only messages whose body contains this text")
-	return func() url.Values {
-		return url.Values{"selector": {*selector}, "correlationId": {*correlation}, "text": {*text}}
-	}
 }
 
 // messages fetches messages page by page. The argument most limits their number; 0 means no limit.

@@ -30,7 +30,7 @@ With --from or --until, it prints consumed messages instead, and a gap in the hi
 		Example: "  quorate message export ActiveMQ.DLQ --selector \"region = 1\" > failed.jsonl\n  quorate message export orders --from 2h > consumed.jsonl",
 	}
 	s := socketsOf(c)
-	filter, consumed := messageFilterOf(c, "export"), pastPeriodOf(c, "export")
+	filter, consumed := filterOf(c, "export"), pastPeriodOf(c, "export")
 	var most int
 	numberVar(c.Flags(), &most, "count", 0, "maximum number of messages to export; 0 exports all")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -41,7 +41,7 @@ With --from or --until, it prints consumed messages instead, and a gap in the hi
 		if most < 0 {
 			return usagef("--count must not be negative")
 		}
-		query := filter()
+		query := filter.Query()
 		if *consumed == (pastPeriod{}) {
 			return s.export(c, []string{"queues", name, "messages"}, query, most)
 		}

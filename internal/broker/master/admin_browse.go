@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -20,25 +19,18 @@ const (
 
 // A Question is a query for the pending messages of a queue.
 type Question struct {
-	After    Place                       // Page.Next of the previous page; empty: start at the first message
-	UpTo     Place                       // Page.UpTo of the first page, to exclude later messages; empty: no limit
-	Most     int                         // maximum number of messages; 0 means 100
-	Selector string                      // a JMS selector; empty: all messages
-	ID       string                      // the JMSMessageID; empty: any
-	Match    func(*message.Message) bool // a filter in addition to Selector, which also sees the body; nil: all
-	Patient  bool                        // continue the search until a message is found or the queue ends
-	Bare     bool                        // omit the bodies of stored messages
+	Filter
+	After   Place // Page.Next of the previous page; empty: start at the first message
+	UpTo    Place // Page.UpTo of the first page, to exclude later messages; empty: no limit
+	Most    int   // maximum number of messages; 0 means 100
+	Patient bool  // continue the search until a message is found or the queue ends
+	Bare    bool  // omit the bodies of stored messages, unless the filter needs them
 
 	counts bool // see Count
 }
 
-// accepts reports whether m satisfies ID and Match. The browser applies Selector.
-func (q *Question) accepts(m *message.Message) bool {
-	if q.ID != "" && !trace.HasID(m, q.ID) {
-		return false
-	}
-	return q.Match == nil || q.Match(m)
-}
+// accepts reports whether m satisfies the filter, except for the selector, which the browser applies.
+func (q *Question) accepts(m *message.Message) bool { return q.matchesIDs(m) && q.matchesText(m) }
 
 // A Seen is a pending message that Browse has found.
 type Seen struct {
@@ -212,8 +204,8 @@ func (v *browseQuery) end(next Place, err error) {
 // countTime is the approximate time limit of one call of Count.
 const countTime = time.Second
 
-// Count counts the messages that match a Question. It reads bodies only if the Question has a Match
-// function. A long count returns early and sets Page.Next. The Page contains no messages.
+// Count counts the messages that match a Question. It reads bodies only if the Question has a
+// Text. A long count returns early and sets Page.Next. The Page contains no messages.
 func (b *Broker) Count(ctx context.Context, name string, q Question) (n int, page Page, err error) {
 	q.Most, q.counts = 1<<30, true
 	for began := time.Now(); time.Since(began) < countTime; {

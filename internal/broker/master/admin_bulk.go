@@ -183,6 +183,8 @@ func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err
 		return Change{}, err
 	}
 	defer box.keepPlaces()()
+	z.Seizure = queue.Seizure{Text: s.headerText(), After: after, UpTo: last, Header: z.to == nil && s.Text == "", Memory: z.memory, Taken: z.taken, Lost: z.gap.add,
+		Match: func(e *queue.Entry) bool { return z.selects(e, z.mark, match) }}
 	ctx, turn := ms.admin.takeTurns(ctx, op)
 	defer turn.end(&err)
 	if err := z.awaitTurn(turn); err != nil {
@@ -197,12 +199,6 @@ func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err
 	if s.Most <= 0 {
 		z.left = math.MaxInt
 	}
-	var id []byte
-	if s.ID != "" {
-		id = []byte(s.ID)
-	}
-	z.Seizure = queue.Seizure{Text: id, After: after, UpTo: last, Header: z.to == nil, Memory: z.memory, Taken: z.taken, Lost: z.gap.add,
-		Match: func(e *queue.Entry) bool { return z.selects(e, z.mark, match) }}
 	var stops int32
 	defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-stops) }})
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
@@ -227,10 +223,10 @@ func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err
 	return c, err
 }
 
-// awaitTurn waits for the memory of the next step. A removal reads only the bodies in the spill.
+// awaitTurn waits for the memory of the next step. A step without bodies still reads those in the spill.
 func (z *bulkOp) awaitTurn(turn *turns) error {
 	z.loaded = make(chan int, 1) // the size of the previous step may still be unread
-	return turn.next(z.to != nil || z.box.stats.spilled.Load() > 0 && !z.urgent)
+	return turn.next(!z.Header || z.box.stats.spilled.Load() > 0 && !z.urgent)
 }
 
 // await starts the further steps of the operation, and returns its result.
@@ -254,7 +250,7 @@ func (z *bulkOp) await(ctx context.Context, op string, turn *turns) (_ Change, e
 				c.Busy = 0
 			case !z.memory:
 				var locked int
-				locked, err = box.countLocked(z.Match)
+				locked, err = box.countLocked(z.Match, !z.Header)
 				c.Busy += locked
 			}
 			return c, err

@@ -80,7 +80,7 @@ func TestBrowseInPages(t *testing.T) {
 		if got := r.bodies("q", Question{Selector: "JMSMessageID = 'ID:6' OR JMSMessageID = 'ID:7'"}); !slices.Equal(got, []string{"6", "7"}) {
 			t.Errorf("with a selector: %q", got)
 		}
-		if got := r.bodies("q", Question{Match: func(m *message.Message) bool { return string(m.Body) > "6" }}); !slices.Equal(got, []string{"7", "8"}) {
+		if got := r.bodies("q", Question{Text: "7"}); !slices.Equal(got, []string{"7"}) {
 			t.Errorf("by body: %q", got)
 		}
 		if n, _, err := r.b.Count(t.Context(), "q", Question{Selector: "JMSDeliveryMode = 'PERSISTENT'"}); n != 7 || err != nil {

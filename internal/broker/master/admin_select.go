@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -16,16 +15,16 @@ import (
 // A Selection selects messages of a queue for an operation. A message must match all fields. The
 // zero value selects all messages.
 type Selection struct {
-	Places   []Place // positions of individual messages; nil: any
-	ID       string  // the JMSMessageID
-	Selector string
-	UpTo     Place // exclude later messages, see Page.UpTo; empty: exclude messages that arrive after the operation starts
-	Most     int   // select only the first Most messages; 0: no limit
+	Filter
+	Places []Place // positions of individual messages; nil: any
+	UpTo   Place   // exclude later messages, see Page.UpTo; empty: exclude messages that arrive after the operation starts
+	Most   int     // select only the first Most messages; 0: no limit
 
 	DeadLetterGroup string // see DeadLetterGroup.ID; empty: any
 }
 
-// matcher returns the predicate of a selection, and the range of places to scan.
+// matcher returns the predicate of a selection, and the range of places to scan. The predicate ignores Text for an
+// entry that lacks its body.
 func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) bool, after, upTo queue.Place, err error) {
 	sel, err := parseSelector(op, s.Selector)
 	if err != nil {
@@ -59,10 +58,11 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 		if places != nil && !places[e.Place] {
 			return false
 		}
-		if s.ID != "" && !trace.HasID(e.Value.(*message.Message), s.ID) {
+		m := e.Value.(*message.Message)
+		if !s.matchesIDs(m) || !selected(e) || !inGroup(e) {
 			return false
 		}
-		return selected(e) && inGroup(e)
+		return e.Missing > 0 || s.matchesText(m)
 	}, after, upTo, nil
 }
 
@@ -87,7 +87,7 @@ func (z *bulkOp) check(ctx context.Context, op string, s *Selection) error {
 	if err := s.checkPlaces(op, z.box); err != nil {
 		return err
 	}
-	if _, err := parseSelector(op, s.Selector); err != nil || !review.DryRun || z.to == nil {
+	if err := s.Check(op); err != nil || !review.DryRun || z.to == nil {
 		return err
 	}
 	v, _, err := z.survey(ctx, op, s)
@@ -105,7 +105,7 @@ func (z *bulkOp) eachSelected(ctx context.Context, op string, s *Selection, bare
 	if err != nil || s.Places != nil && len(s.Places) == 0 {
 		return err
 	}
-	q, left := Question{Most: bulkStepSize, Selector: s.Selector, ID: s.ID, Bare: bare}, cmp.Or(max(s.Most, 0), math.MaxInt)
+	q, left := Question{Most: bulkStepSize, Filter: s.Filter, Bare: bare}, cmp.Or(max(s.Most, 0), math.MaxInt)
 	if after.Seq != 0 {
 		q.After = placeOf(after)
 	}
@@ -114,7 +114,7 @@ func (z *bulkOp) eachSelected(ctx context.Context, op string, s *Selection, bare
 	ctx, turn := ms.admin.takeTurns(ctx, op)
 	defer turn.end(&err)
 	for {
-		if err := turn.next(!bare || z.box.stats.spilled.Load() > 0); err != nil {
+		if err := turn.next(!bare || s.Text != "" || z.box.stats.spilled.Load() > 0); err != nil {
 			return err
 		}
 		page, err := z.box.browse(ctx, op, q)
@@ -243,7 +243,8 @@ func (b *mailbox) lockedPlaces() map[queue.Place]bool {
 }
 
 // countLocked counts the matching messages among lockedPlaces. The scan of a bulk operation skips them.
-func (b *mailbox) countLocked(match func(*queue.Entry) bool) (n int, err error) {
+// bodies says that match needs the bodies.
+func (b *mailbox) countLocked(match func(*queue.Entry) bool, bodies bool) (n int, err error) {
 	for at := range b.lockedPlaces() {
 		st, err := b.walk().at(storePos(at))
 		if err != nil {
@@ -253,10 +254,13 @@ func (b *mailbox) countLocked(match func(*queue.Entry) bool) (n int, err error) 
 			continue
 		}
 		m, err := message.DecodeHeader(st.Header)
-		if err != nil {
+		if err == nil && bodies {
+			m.Body, err = b.sharedBody(b.shard.master.ctx, st)
+		}
+		if ignoreMissing(err) != nil {
 			return n, err
 		}
-		if match(b.entryAt(at, m)) {
+		if err == nil && match(b.entryAt(at, m)) {
 			n++
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
-	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -117,8 +116,8 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 		q.Bytes, q.Wanted = min(q.Bytes, int(room.Limit())), func() bool { return !b.sub.room.Full() }
 	}
 	if v := b.query; v != nil {
-		q.Header, q.Lost = v.Bare || v.counts && v.Match == nil, v.page.Gap.add
-		if v.counts || v.Match != nil {
+		q.Header, q.Lost = (v.Bare || v.counts) && v.Text == "", v.page.Gap.add
+		if v.counts || v.Text != "" {
 			q.N = countPage
 		}
 	}
@@ -126,10 +125,10 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 		q.Look = browseScanLimit
 		q.Match = box.matcher(sel)
 	}
-	if v := b.query; v != nil && v.ID != "" {
+	if v := b.query; v != nil && v.hasIDs() {
 		match := box.matcher(b.sub.selector)
-		q.Look, q.Text = browseScanLimit, []byte(v.ID)
-		q.Match = func(e *queue.Entry) bool { return trace.HasID(e.Value.(*message.Message), v.ID) && match(e) }
+		q.Look, q.Text = browseScanLimit, v.headerText()
+		q.Match = func(e *queue.Entry) bool { return v.matchesIDs(e.Value.(*message.Message)) && match(e) }
 	}
 	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, small: b.query == nil, then: then})
 }

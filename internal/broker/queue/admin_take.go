@@ -9,7 +9,7 @@ import (
 // so pausing, message groups and exclusive consumers have no effect on it. Delivered messages stay
 // with their consumers.
 type Seizure struct {
-	Match  func(*Entry) bool // receives entries with a Value, but possibly without a body; also called from other goroutines
+	Match  func(*Entry) bool // receives entries with a Value, first possibly without a body; also called from other goroutines
 	Text   []byte            // as in Query
 	Header bool              // the bodies are not needed
 	Lost   func(*Entry)      // as in Query
@@ -134,6 +134,9 @@ func (m *Machine) matchVolatile(s *Seizure) (found []*Entry) {
 
 // endStep takes the first messages among those of the store's page and the volatile ones.
 func (m *Machine) endStep(s *Seizure, stored []*Entry) {
+	if !s.Header { // the scan has tested only the headers
+		stored = slices.DeleteFunc(stored, func(e *Entry) bool { return !s.Match(e) })
+	}
 	found := append(m.matchVolatile(s), stored...)
 	slices.SortFunc(found, func(a, b *Entry) int { return a.Compare(b.Place) })
 	var list []*Entry

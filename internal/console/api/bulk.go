@@ -57,14 +57,14 @@ func (c *call) checkNoPattern(to message.Destination) error {
 // selection validates and converts s. It rejects an empty selection, so that a mistake cannot
 // select the whole queue.
 func (s *Selection) selection() (master.Selection, error) {
-	some := s.Places != nil || s.ID != "" || s.Selector != "" || s.DeadLetterGroup != ""
+	some := s.Places != nil || s.Filter != (Filter{}) || s.DeadLetterGroup != ""
 	if some == s.All {
-		return master.Selection{}, fmt.Errorf("%w: specify either places, id, selector or deadLetterGroup, or \"all\": true", model.ErrBad)
+		return master.Selection{}, fmt.Errorf("%w: specify either places, id, correlationId, selector, text or deadLetterGroup, or \"all\": true", model.ErrBad)
 	}
 	if s.Most < 0 {
 		return master.Selection{}, model.BadField("most", "the field \"most\" must not be negative")
 	}
-	sel := master.Selection{ID: s.ID, Selector: s.Selector, UpTo: master.Place(s.UpTo), Most: s.Most, DeadLetterGroup: s.DeadLetterGroup}
+	sel := master.Selection{Filter: master.Filter(s.Filter), UpTo: master.Place(s.UpTo), Most: s.Most, DeadLetterGroup: s.DeadLetterGroup}
 	for _, p := range s.Places {
 		sel.Places = append(sel.Places, master.Place(p))
 	}

@@ -34,7 +34,7 @@ func listConsumed(c *call) (any, error) {
 	err = c.w.Browse(func() (int, error) {
 		page, err := b.Consumed(c.Context(), q)
 		if text := c.FormValue("text"); text != "" {
-			page.Messages = slices.DeleteFunc(page.Messages, func(m history.Consumed) bool { return !model.Contains(m.Message, text) })
+			page.Messages = slices.DeleteFunc(page.Messages, func(m history.Consumed) bool { return !master.Contains(m.Message, text) })
 		}
 		return out.fillConsumed(c.s, &page), err
 	})

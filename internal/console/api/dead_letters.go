@@ -35,7 +35,7 @@ var deadLetterRoutes = []route{
 	{"GET", "/queues/{name}/dead-letters", "group the messages of a dead letter queue by original destination and cause", model.Monitor, []parameter{
 		{"by", "string", "`similar` (the default) ignores the words of a cause that contain a digit and are no status code, `exact` compares whole causes, and `destination` ignores the cause."},
 		{"group", "string", "Counts only the group with this id."},
-		browseParameters[0],
+		afterParameter,
 		{"upTo", "string", "Ignores later messages. Pass the field `upTo` of the first response."},
 		{"limit", "integer", "Maximum number of groups. The default is 100 and the maximum is 1000."},
 	}, nil, DeadLetterGroups{}, deadLetterGroups},

@@ -19,11 +19,11 @@ import (
 var (
 	listParameters   = []parameter{{"search", "string", "Returns only names that contain this text, ignoring case. Text with `*` is a pattern for the whole name."}, {"offset", "integer", "Number of items to skip."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}
 	sortParameter    = parameter{"sort", "string", "Column to sort by. The prefix `-` selects descending order."}
-	browseParameters = []parameter{{"after", "string", "Continues after this position. Pass the field `next` of the previous response."}, {"limit", "integer", "Maximum number of messages. The default is 100 and the maximum is 1000."},
-		{"selector", "string", "Includes only messages that match this JMS selector."}, {"text", "string", "Includes only messages whose body contains this text."}, correlationParameter,
-		{"whole", "boolean", "If `true`, includes the whole bodies instead of their first 1,000 bytes."}}
+	afterParameter   = parameter{"after", "string", "Continues after this position. Pass the field `next` of the previous response."}
+	browseParameters = slices.Concat([]parameter{afterParameter, {"limit", "integer", "Maximum number of messages. The default is 100 and the maximum is 1000."}},
+		filterParameters, []parameter{{"whole", "boolean", "If `true`, includes the whole bodies instead of their first 1,000 bytes."}})
 	upToParameter   = parameter{"upTo", "string", "Excludes the messages that have arrived since an earlier page. Pass the field `upTo` of the first response."}
-	countParameters = []parameter{browseParameters[0], {"limit", "integer", "Has no effect on the count."}, browseParameters[2], browseParameters[3], correlationParameter}
+	countParameters = append([]parameter{afterParameter, {"limit", "integer", "Has no effect on the count."}}, filterParameters...)
 )
 
 var routes []route
@@ -220,10 +220,7 @@ func consumersOf(c *call) (any, error) {
 
 // browseQuery parses the parameters of a browse or count request.
 func (c *call) browseQuery() (q master.Question, err error) {
-	q.After, q.Selector = master.Place(c.FormValue("after")), withCorrelationID(c.FormValue("selector"), c.FormValue("correlationId"))
-	if text := c.FormValue("text"); text != "" {
-		q.Match = func(m *message.Message) bool { return model.Contains(m, text) }
-	}
+	q.After, q.Filter = master.Place(c.FormValue("after")), c.filter()
 	q.Most, err = c.number("limit", model.LongestPage)
 	return q, err
 }
@@ -302,7 +299,7 @@ func count(c *call) (any, error) {
 		out = Count{n, string(page.Next), string(page.UpTo)}
 		return 0, err
 	}
-	if q.Match != nil { // it reads the bodies
+	if q.Text != "" { // it reads the bodies
 		err = c.w.Browse(scan)
 	} else if err = c.reserveScan(); err == nil {
 		_, err = scan()

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
@@ -23,10 +22,7 @@ const (
 	searchMemory = 4 << 20
 )
 
-var (
-	subscriptionParameters = []parameter{{"client", "string", "Client id of the subscription."}, {"name", "string", "Name of the subscription."}}
-	correlationParameter   = parameter{"correlationId", "string", "Includes only messages with this JMSCorrelationID."}
-)
+var subscriptionParameters = []parameter{{"client", "string", "Client id of the subscription."}, {"name", "string", "Name of the subscription."}}
 
 var searchRoutes = []route{
 	{"GET", "/messages", "search the messages of several queues, until a page has no next", model.Monitor,
@@ -34,21 +30,6 @@ var searchRoutes = []route{
 			{"count", "boolean", "If `true`, returns the number of matches in each queue instead of the messages. Add up the pages."}}, browseParameters), nil, Messages{}, searchMessages},
 	{"GET", "/subscription/messages", "browse the messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, browseParameters, []parameter{upToParameter}), nil, Messages{}, browse},
 	{"GET", "/subscription/messages/{place}", "show a message of a durable subscription", model.Monitor, subscriptionParameters, nil, Message{}, showMessage},
-}
-
-// withCorrelationID narrows a selector to a correlation id, which may be empty.
-func withCorrelationID(text, id string) string {
-	if id == "" {
-		return text
-	}
-	condition := "JMSCorrelationID = '" + strings.ReplaceAll(id, "'", "''") + "'"
-	if strings.TrimSpace(text) == "" {
-		return condition
-	}
-	if _, err := selector.Parse(text); err != nil {
-		return text // the broker reports the error in the user's own text
-	}
-	return "(" + text + "\n) AND " + condition
 }
 
 // page browses the queue or the durable subscription that the request names.
@@ -68,8 +49,8 @@ func searchMessages(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := selector.Parse(q.Selector); err != nil && strings.TrimSpace(q.Selector) != "" { // also if all queues are empty
-		return nil, fmt.Errorf("%w: invalid selector: %w", model.ErrBad, err)
+	if err := q.Check("search"); err != nil { // also if all queues are empty
+		return nil, err
 	}
 	first, place, err := parseSearchCursor(string(q.After))
 	if err != nil {
@@ -130,7 +111,7 @@ func (c *call) searchQueue(b *master.Scope, name string, q master.Question, out 
 	if c.FormValue("count") != "true" {
 		return b.Browse(c.Context(), name, q)
 	}
-	if q.Selector == "" && q.Match == nil { // a whole backlog needs no scan
+	if q.Filter == (master.Filter{}) { // a whole backlog needs no scan
 		d, _ := b.Destination(message.Destination{Kind: message.Queue, Name: name})
 		out.Counts[name] = int(d.Pending)
 		return master.Page{}, nil

@@ -17,7 +17,7 @@ import (
 const TapHeartbeat = 2 * time.Second
 
 var tapRoutes = []route{
-	{"GET", "/queues/{name}/tap", "follow the messages that enter a queue, as JSON lines, until the master changes", model.Monitor, []parameter{browseParameters[2]}, nil, TapEvent{}, tap},
+	{"GET", "/queues/{name}/tap", "follow the messages that enter a queue, as JSON lines, until the master changes", model.Monitor, []parameter{selectorParameter}, nil, TapEvent{}, tap},
 }
 
 // A TapEvent is one line of a tap. A line without fields shows that the master is still running.

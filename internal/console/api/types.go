@@ -136,13 +136,12 @@ type Sent struct {
 
 // A Selection selects the messages of a queue that match all of its fields.
 type Selection struct {
-	Places   []string `json:"places,omitempty"`
-	ID       string   `json:"id,omitempty"`
-	Selector string   `json:"selector,omitempty"`
-	UpTo     string   `json:"upTo,omitempty"` // see Messages
-	Most     int      `json:"most,omitempty"` // maximum number of messages; 0 means unlimited
-	All      bool     `json:"all,omitempty"`  // selects all messages; excludes Places, ID, Selector and DeadLetterGroup
-	To       string   `json:"to,omitempty"`   // the target of move and copy: queue://NAME or topic://NAME
+	Filter
+	Places []string `json:"places,omitempty"`
+	UpTo   string   `json:"upTo,omitempty"` // see Messages
+	Most   int      `json:"most,omitempty"` // maximum number of messages; 0 means unlimited
+	All    bool     `json:"all,omitempty"`  // selects all messages; excludes Filter, Places and DeadLetterGroup
+	To     string   `json:"to,omitempty"`   // the target of move and copy: queue://NAME or topic://NAME
 
 	DeadLetterGroup string `json:"deadLetterGroup,omitempty"` // see DeadLetterGroup.ID
 }

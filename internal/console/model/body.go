@@ -1,7 +1,6 @@
 package model
 
 import (
-	"bytes"
 	"strings"
 	"unicode/utf8"
 	"unsafe"
@@ -78,12 +77,4 @@ func Properties(all []wire.Property) []message.Property {
 		out[i] = message.Property{Name: p.Name, Value: p.Value}
 	}
 	return out
-}
-
-// minSearchBytes is the minimum number of bytes that Contains inflates from a compressed body.
-const minSearchBytes = 8 << 20
-
-// Contains reports whether the body of a message contains text.
-func Contains(m *message.Message, text string) bool {
-	return bytes.Contains(payload.Preview(m, minSearchBytes).Body, []byte(text))
 }
