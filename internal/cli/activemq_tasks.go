@@ -31,7 +31,8 @@ func activeMQTaskCommands() []*cobra.Command {
 
 The options are those of ActiveMQ: -Q<type>=<name>, -xQ<type>=<name>, --objname, --xobjname,
 --view, --msgsel, -V<header|custom|body>, --invoke and --reset. Use --config, --data or --url to
-select the node. The task purge also takes --dry-run and --force, like 'quorate queue purge'.`,
+select the node. The task purge also takes --dry-run and --force, like 'quorate queue purge', but
+it keeps the history.`,
 			RunE: func(c *cobra.Command, args []string) error { return runTask(c, task, args) },
 		})
 	}

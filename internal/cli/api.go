@@ -117,7 +117,7 @@ func createCommand(kind string) *cobra.Command {
 // deleteCommand returns the command that deletes a queue or a topic.
 func deleteCommand(kind, short, long string) *cobra.Command {
 	c := &cobra.Command{Use: "delete NAME", Short: short, Long: long, Args: cobra.ExactArgs(1)}
-	s := reviewOf(c, true)
+	s := removalOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := s.nameToChange(c.Context(), kind, args[0])
 		if err != nil {

@@ -77,9 +77,9 @@ repeated and creates no duplicates. A restored scheduled message gets a new job 
 func binDeleteCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "delete ID", Short: "Permanently delete an entry of the bin", Args: cobra.ExactArgs(1),
-		Long: `Destroys the entry that 'quorate bin list' shows as ID. The command is refused while the entry
-is being filled or restored. If the entry has grown since a listing, the first attempt fails and
-prints the new number of messages.`,
+		Long: `Destroys the entry that 'quorate bin list' shows as ID, and erases its messages in the history.
+The command is refused while the entry is being filled or restored. If the entry has grown since
+a listing, the first attempt fails and prints the new number of messages.`,
 	}
 	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/message/spelling"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A change is the result of a command that changes the cluster: its target, its count, and how to undo it.
@@ -32,6 +33,7 @@ type change struct {
 
 	*api.Change          // nil if the command counts nothing
 	Bin         []string `json:"bin,omitempty"`
+	api.HistoryEffect
 	undoing
 }
 
@@ -157,6 +159,11 @@ func (s *sockets) undoArrival(c *cobra.Command, to string, sel api.Selection, n 
 	if n == 0 {
 		return undoing{}
 	}
+	if wildcard.IsPattern(back) { // the messages may have come from several queues
+		if exists, _ := s.lookUp(c.Context(), []string{"queues", back}, nil, nil); !exists {
+			return permanent
+		}
+	}
 	if kind != "queue" || !s.hasExactly(c.Context(), queue, sel, n) {
 		return permanent
 	}
@@ -167,16 +174,13 @@ func (s *sockets) undoArrival(c *cobra.Command, to string, sel api.Selection, n 
 	if sel.All {
 		command += " --all"
 	}
-	return undoWith(c, command, args, "id", sel.ID, "selector", sel.Selector, "count", strconv.Itoa(n)) // the count spares later arrivals
+	return undoWith(c, command, args, "id", sel.ID, "correlation-id", sel.CorrelationID, "selector", sel.Selector, "text", sel.Text,
+		"count", strconv.Itoa(n)) // the count spares later arrivals
 }
 
 // hasExactly reports whether a queue is known to have n messages that match sel.
 func (s *sockets) hasExactly(ctx context.Context, queue string, sel api.Selection, n int) bool {
-	selector := sel.Selector
-	if sel.ID != "" {
-		selector = "JMSMessageID = '" + strings.ReplaceAll(sel.ID, "'", "''") + "'"
-	}
-	query, found := url.Values{"selector": {selector}}, 0
+	query, found := sel.Query(), 0
 	for found <= n {
 		var part api.Count
 		if s.api(ctx, http.MethodGet, []string{"queues", queue, "count"}, query, nil, &part) != nil {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -39,10 +38,11 @@ func messageCommand() *cobra.Command {
 func messageListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list QUEUE", Short: "List or search the messages of queues without consuming them", Args: cobra.ExactArgs(1),
-		Long: `Lists the messages of a queue in order, without consuming them. QUEUE can be a pattern with
-ActiveMQ's wildcards: 'orders.*' searches some queues, and '>' all of them. With --json, the
-output has the whole messages, which "message send --file" accepts. The exit status is 1 if the
-list lacks a damaged message.`,
+		Long: `Lists the messages of a queue in order, without consuming them. With --json, the output has the
+whole messages, which "message send --file" accepts. The exit status is 1 if the list lacks a
+damaged message.
+
+` + wildcardHelp,
 	}
 	return listMessages(c, messageTable, func(args []string, query url.Values) ([]string, error) {
 		name, err := nameOf("queue", args[0])
@@ -116,8 +116,11 @@ func noteTruncated(c *cobra.Command, shown int) {
 var messageTable = table[api.Message]{
 	headings: []string{"QUEUE", "MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY", "ORIGIN", "CAUSE"},
 	row:      messageRow,
-	optional: map[string]func(api.Message) bool{"QUEUE": func(m api.Message) bool { return m.Queue != "" }, "ORIGIN": isDeadLetter, "CAUSE": isDeadLetter},
+	optional: map[string]func(api.Message) bool{"QUEUE": hasQueue, "ORIGIN": isDeadLetter, "CAUSE": isDeadLetter},
 }
+
+// hasQueue reports whether m is the result of a search in several queues.
+func hasQueue(m api.Message) bool { return m.Queue != "" }
 
 func messageRow(m api.Message) []string {
 	sent, origin := "-", ""
@@ -154,57 +157,87 @@ func shortText(text string) string {
 	return text
 }
 
-// messageOperation returns the command for the operation named by do, such as "move". The command
-// applies to one message, to the messages that match a selector, or to all messages. It does not
+const operationHelp = `.
+
+Select the messages with --id, --correlation-id, --selector and --text, or with --all. If several
+messages in a queue have the ID, add --count or another filter. Messages that are in flight to
+consumers can only be copied. The exit status is 1 if a selected message is skipped, or if no
+message has the ID.
+
+` + wildcardHelp
+
+// messageOperation returns the command for the operation named by do, such as "move". The command does not
 // affect messages that arrive while it runs.
 func messageOperation(do, short string) *cobra.Command {
-	hasDestination := do == "move" || do == "copy"
-	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\n\nSelect the messages with --id, --selector or --all. Messages that are in flight to consumers\ncan only be copied. The exit status is 1 if a selected message is skipped, or if no message\nhas the ID."}
-	if hasDestination {
+	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + operationHelp}
+	if do == "move" || do == "copy" {
 		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
 	}
-	s := reviewOf(c, do != "copy")
-	sel := api.Selection{}
-	c.Flags().StringVar(&sel.ID, "id", "", "select the message with this JMSMessageID")
-	c.Flags().StringVar(&sel.Selector, "selector", "", "select the messages that match this selector, such as \"color = 'red'\"")
+	var s *review
+	var erase bool
+	if do == "remove" {
+		s, c.Long = removalOf(c), c.Long+eraseHelp
+		c.Flags().BoolVar(&erase, "erase", false, "destroy the selected messages for good in all their states, including consumed ones")
+	} else {
+		s = reviewOf(c, do != "copy")
+	}
+	var sel api.Selection
+	filter := filterOf(c, do)
 	c.Flags().BoolVar(&sel.All, "all", false, "select all messages")
 	c.Flags().IntVar(&sel.Most, "count", 0, "maximum number of messages to process; 0 means no limit")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if sel.Filter = *filter; (sel.Filter != api.Filter{}) == sel.All {
+			return usagef("select the messages either with --id, --correlation-id, --selector or --text, or with --all")
+		}
+		if err := refuseEmpty(c); err != nil {
+			return err
+		}
+		if erase {
+			return s.erase(c, args[0], sel)
+		}
+		return s.changeMessages(c, do, args, sel)
+	}
+	return c
+}
+
+// changeMessages runs a command of messageOperation. args has the queue, and the target if there is one.
+func (r *review) changeMessages(c *cobra.Command, do string, args []string, sel api.Selection) error {
+	name, err := r.nameToChange(c.Context(), "queue", args[0])
+	if err != nil {
+		return err
+	}
+	path := []string{"queues", name, do}
+	if len(args) > 1 {
+		kind, to, err := r.target(c.Context(), args[1])
 		if err != nil {
 			return err
 		}
-		if (sel.ID != "" || sel.Selector != "") == sel.All {
-			return usageError{errors.New("select the messages either with --id or --selector, or with --all")}
+		sel.To = kind + "://" + to
+		if err := r.confirmTarget(c, path, sel); err != nil {
+			return err
 		}
-		if hasDestination {
-			kind, to, err := s.target(c.Context(), args[1])
-			if err != nil {
-				return err
-			}
-			sel.To = kind + "://" + to
-			if err := s.confirmTarget(c, []string{"queues", name, do}, sel); err != nil {
-				return err
-			}
+	}
+	result := &change{Queue: name, ID: sel.ID, To: sel.To}
+	err = r.run(c, request{method: http.MethodPost, path: path, body: sel}, result, func() string {
+		switch do {
+		case "move":
+			result.undoing = r.undoArrival(c, sel.To, sel, result.Done, name)
+			return fmt.Sprintf("moved %s from %s to %s", result.messages(), name, sel.To)
+		case "copy":
+			result.undoing = r.undoArrival(c, sel.To, sel, result.Done, "")
+			return fmt.Sprintf("copied %s from %s to %s", result.messages(), name, sel.To)
+		case "retry":
+			return result.describeRetry()
 		}
-		result := &change{Queue: name, ID: sel.ID, To: sel.To}
-		err = s.run(c, request{method: http.MethodPost, path: []string{"queues", name, do}, body: sel}, result, func() string {
-			switch do {
-			case "move":
-				result.undoing = s.undoArrival(c, sel.To, sel, result.Done, name)
-				return fmt.Sprintf("moved %s from %s to %s", result.messages(), name, sel.To)
-			case "copy":
-				result.undoing = s.undoArrival(c, sel.To, sel, result.Done, "")
-				return fmt.Sprintf("copied %s from %s to %s", result.messages(), name, sel.To)
-			case "retry":
-				return result.describeRetry()
-			}
-			return fmt.Sprintf("removed %s from %s", result.messages(), name)
-		})
-		if err == nil && sel.ID != "" && result.isEmpty() {
-			return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
-		}
+		return fmt.Sprintf("removed %s from %s", result.messages(), name)
+	})
+	foundNothing := result.isEmpty() && result.Consumed == 0
+	if err != nil || sel.ID == "" || !foundNothing {
 		return err
 	}
-	return c
+	hint := ""
+	if do == "remove" {
+		hint = "; --erase also finds a message that is consumed, scheduled, dead or in the bin"
+	}
+	return fmt.Errorf("queue %s has no matching message with the ID %s%s", name, sel.ID, hint)
 }

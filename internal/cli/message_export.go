@@ -26,7 +26,7 @@ messages that arrive while it runs. The exit status is 1 if it lacks a damaged m
 
 With --from or --until, it prints consumed messages instead, and a gap in the history fails it.
 
-` + timesHelp,
+` + wildcardHelp + "\n\n" + timesHelp,
 		Example: "  quorate message export ActiveMQ.DLQ --selector \"region = 1\" > failed.jsonl\n  quorate message export orders --from 2h > consumed.jsonl",
 	}
 	s := socketsOf(c)

@@ -24,7 +24,7 @@ messages. The exit status is 1 if the history has a gap in the period.
 func messageHistoryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "history QUEUE", Short: "List the messages that were consumed from a queue", Args: cobra.ExactArgs(1),
-		Long:    "Lists the messages that were consumed from a queue, " + historyHelp,
+		Long:    "Lists the messages that were consumed from a queue, " + historyHelp + "\n\n" + wildcardHelp,
 		Example: "  quorate message history orders --from 90m\n  quorate message history orders --correlation-id order-7",
 	}
 	return listConsumed(c, func(args []string, _ url.Values) ([]string, error) {
@@ -56,10 +56,11 @@ func listConsumed(c *cobra.Command, route messageRoute) *cobra.Command {
 }
 
 var consumedTable = table[api.Message]{
-	headings: []string{"CONSUMED", "MESSAGE", "CORRELATION ID", "SIZE", "CONSUMER", "BODY"},
+	headings: []string{"CONSUMED", "QUEUE", "MESSAGE", "CORRELATION ID", "SIZE", "CONSUMER", "BODY"},
 	row: func(m api.Message) []string {
-		return []string{m.Consumed.Local().Format(time.DateTime), m.ID, m.CorrelationID, size(int64(m.Size)), m.Consumer, shortBody(&m)}
+		return []string{m.Consumed.Local().Format(time.DateTime), m.Queue, m.ID, m.CorrelationID, size(int64(m.Size)), m.Consumer, shortBody(&m)}
 	},
+	optional: map[string]func(api.Message) bool{"QUEUE": hasQueue},
 }
 
 // A pastPeriod has the flags --from and --until.

@@ -29,7 +29,7 @@ func queueCommand() *cobra.Command {
 		queuePurgeCommand(),
 		queuePauseCommand(true, "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
 		queuePauseCommand(false, "Resume deliveries from a paused queue", ""),
-		deleteCommand("queue", "Delete a queue and all its messages", "Deletes a queue that has no consumers. Its messages go to the bin."),
+		deleteCommand("queue", "Delete a queue and all its messages", "Deletes a queue that has no consumers. Its messages go to the bin.\n"+forceHelp),
 		queueRetryCommand(),
 		queueDropGroupCommand(),
 		queueSelectorsCommand(),
@@ -166,12 +166,14 @@ func printDestinations(out io.Writer, list []listedDestination) error {
 
 func count(n uint64) string { return strconv.FormatUint(n, 10) }
 
+const forceHelp = "With --force, the command also erases the consumed messages in the history."
+
 func queuePurgeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "purge NAME", Short: "Remove all pending messages from a queue", Args: cobra.ExactArgs(1),
-		Long: "Removes all pending messages from a queue. The messages go to the bin.\nConsumers can still acknowledge the messages that they hold.",
+		Long: "Removes all pending messages from a queue. The messages go to the bin.\nConsumers can still acknowledge the messages that they hold.\n" + forceHelp,
 	}
-	s := reviewOf(c, true)
+	s := removalOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 type review struct {
 	*sockets
 	dryRun, force bool
+	endsHistory   bool // force has that effect too
 }
 
 // reviewOf adds --dry-run to a command, and --force if the request can be forced.
@@ -28,6 +29,14 @@ func reviewOf(c *cobra.Command, forcible bool) *review {
 	if forcible {
 		c.Flags().BoolVar(&r.force, "force", false, "also change an internal queue, and destroy messages that the bin cannot keep")
 	}
+	return r
+}
+
+// removalOf is reviewOf for a command that removes the messages of a destination.
+func removalOf(c *cobra.Command) *review {
+	r := reviewOf(c, false)
+	r.endsHistory = true
+	c.Flags().BoolVar(&r.force, "force", false, "also erase the consumed messages, change an internal queue, and destroy messages that the bin cannot keep")
 	return r
 }
 
@@ -59,12 +68,28 @@ func (r *review) run(c *cobra.Command, q request, result *change, describe func(
 	}
 	if done != nil {
 		result.Change, result.Bin, result.undoing = &done.Change, done.Bin, undoRemoval(c, done)
+		result.HistoryEffect = done.HistoryEffect
 	}
-	if err != nil && done.Done == 0 {
+	if err != nil && done.Done+done.Consumed == 0 {
 		setResult(c.Context(), result)
 		return err
 	}
-	return errors.Join(err, presentChange(c, result, "%s", describe()))
+	return errors.Join(err, presentChange(c, result, "%s%s", describe(), r.describeHistory(&result.HistoryEffect)))
+}
+
+// describeHistory returns the end of the description of a forced removal.
+func (r *review) describeHistory(h *api.HistoryEffect) string {
+	switch {
+	case !r.force || !r.endsHistory:
+		return ""
+	case h.Consumed > 0:
+		return "; erased " + plural(h.Consumed, "consumed message")
+	case h.HistoryEnded:
+		return "; ended the history of the selected messages"
+	case h.HistoryStays != "":
+		return "; the history stays, because " + h.HistoryStays
+	}
+	return "; the history stays"
 }
 
 func (r *review) preview(c *cobra.Command, q request, query url.Values) error {

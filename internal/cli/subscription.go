@@ -78,8 +78,9 @@ func subscriptionCreateCommand() *cobra.Command {
 }
 
 func subscriptionDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription and its pending messages", Args: cobra.ExactArgs(2)}
-	s := reviewOf(c, true)
+	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription and its pending messages", Args: cobra.ExactArgs(2),
+		Long: "Deletes a durable subscription that has no consumers. Its messages go to the bin.\n" + forceHelp}
+	s := removalOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		query := url.Values{"client": args[:1], "name": args[1:]}
 		var before api.Subscription

@@ -11,7 +11,7 @@ import (
 func topicCommand() *cobra.Command {
 	c := &cobra.Command{Use: "topic", Short: "List, inspect, create or delete topics"}
 	c.AddCommand(topicListCommand(), showCommand("topic"), producersCommand("topic"), createCommand("topic"),
-		deleteCommand("topic", "Delete a topic", "Deletes a topic that has no subscriptions. Its retained message goes to the bin."))
+		deleteCommand("topic", "Delete a topic", "Deletes a topic that has no subscriptions. Its retained message goes to the bin.\nWith --force, the command also erases the history of the subscriptions that it has had."))
 	completeNames(c, "topics")
 	return c
 }

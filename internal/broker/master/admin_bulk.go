@@ -32,6 +32,11 @@ type bulkOp struct {
 	forced bool                        // a non-persistent message that the bin cannot keep is destroyed
 	urgent bool                        // senders or withheld messages wait for the removal, so it waits for no turn
 	copies bool                        // the messages stay in box
+	erases bool                        // the history of the messages ends
+
+	// An erasure sets these functions, which the shard calls.
+	revoked func(*queue.Entry)                   // see queue.Seizure
+	removed func(*queue.Entry, *message.Message) // the message is destroyed
 
 	space   storeClaim               // send uses it, for one step at a time
 	full    map[*mailbox]*queueFull  // see reserve
@@ -183,7 +188,7 @@ func (z *bulkOp) run(ctx context.Context, op string, s Selection) (_ Change, err
 		return Change{}, err
 	}
 	defer box.keepPlaces()()
-	z.Seizure = queue.Seizure{Text: s.headerText(), After: after, UpTo: last, Header: z.to == nil && s.Text == "", Memory: z.memory, Taken: z.taken, Lost: z.gap.add,
+	z.Seizure = queue.Seizure{Text: s.headerText(), After: after, UpTo: last, Header: z.to == nil && s.Text == "", Memory: z.memory, Taken: z.taken, Lost: z.gap.add, Revoked: z.revoked,
 		Match: func(e *queue.Entry) bool { return z.selects(e, z.mark, match) }}
 	ctx, turn := ms.admin.takeTurns(ctx, op)
 	defer turn.end(&err)
@@ -334,8 +339,11 @@ func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 		z.box.shard.master.wg.Go(func() { z.send(list) })
 	default:
 		for _, e := range list {
-			z.box.shard.moves.add(z.box.shard, dlqMove{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, bulk: z, then: func() {
-				z.box.stats.dequeued.Add(1)
+			m := e.Value.(*message.Message)
+			z.box.shard.moves.add(z.box.shard, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, bin: z.bin, bulk: z, then: func() {
+				if z.box.stats.dequeued.Add(1); z.removed != nil {
+					z.removed(e, m)
+				}
 				z.moved()
 			}})
 		}

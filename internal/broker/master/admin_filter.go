@@ -1,8 +1,6 @@
 package master
 
 import (
-	"bytes"
-
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/codec/payload"
 	"github.com/quorate/quorate/internal/message"
@@ -32,7 +30,9 @@ func (f *Filter) matchesIDs(m *message.Message) bool {
 }
 
 // matchesText reports whether m has the text of the filter. m must have its body.
-func (f *Filter) matchesText(m *message.Message) bool { return f.Text == "" || Contains(m, f.Text) }
+func (f *Filter) matchesText(m *message.Message) bool {
+	return f.Text == "" || payload.Contains(m, f.Text)
+}
 
 // headerText returns bytes that the encoded header of each matching message contains, or nil.
 func (f *Filter) headerText() []byte {
@@ -40,12 +40,4 @@ func (f *Filter) headerText() []byte {
 		return nil
 	}
 	return []byte(f.ID)
-}
-
-// minSearchBytes is the minimum number of bytes that Contains inflates from a compressed body.
-const minSearchBytes = 8 << 20
-
-// Contains reports whether the body of a message contains text.
-func Contains(m *message.Message, text string) bool {
-	return bytes.Contains(payload.Preview(m, minSearchBytes).Body, []byte(text))
 }

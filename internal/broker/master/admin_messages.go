@@ -19,7 +19,7 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 	if err != nil {
 		return Change{}, err
 	}
-	z := &bulkOp{box: box, reason: ledger.Removed}
+	z := &bulkOp{box: box, reason: ledger.Removed, erases: ReviewOf(ctx).erases}
 	if err := z.check(ctx, op, &s); err != nil {
 		return Change{}, err
 	}

@@ -22,6 +22,10 @@ type Review struct {
 	DryRun bool // change nothing, and return ErrDryRun if the checks pass
 	Force  bool // allow a change of an internal queue, and destroy messages that the bin cannot keep
 
+	// EndsHistory makes a purge, removal or deletion also erase the consumed messages that it selects. It takes
+	// effect in the methods of Scope.
+	EndsHistory bool
+
 	// The broker sets the following fields. Expected is complete only after a dry run.
 	Expected  Change
 	Permanent bool   // the messages are destroyed
@@ -33,6 +37,11 @@ type Review struct {
 	Taken int      // messages
 	Bin   []uint64 // the entries that have them, in order of their creation
 
+	// The following fields have the effect of EndsHistory.
+	HistoryEnded bool
+	HistoryStays string // the reason
+	Consumed     int    // the erased messages, if the request has searched for them
+
 	PreviousDue time.Time // of the job that Reschedule has changed
 
 	taking sync.Mutex // guards Taken and Bin while RemoveJobs removes several jobs at once
@@ -41,6 +50,7 @@ type Review struct {
 	client  bool // a client made the request, so it cannot be forced
 	owner   bool // see localConn.reviewed
 	routine bool // see localConn.canceling
+	erases  bool // the history of the removed messages ends; see master.checkErasable
 }
 
 // forceHint returns the end of a refusal, which describes the effect of forcing the request.

@@ -3,10 +3,12 @@ package master
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"math"
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -21,6 +23,14 @@ type Selection struct {
 	Most   int     // select only the first Most messages; 0: no limit
 
 	DeadLetterGroup string // see DeadLetterGroup.ID; empty: any
+
+	after queue.Place // exclude the messages up to this place
+}
+
+// onlyPending reports whether the selection has a field that applies only to pending messages.
+func (s *Selection) onlyPending() bool {
+	byPosition := s.Places != nil || s.UpTo != "" || s.Most > 0
+	return byPosition || s.DeadLetterGroup != ""
 }
 
 // matcher returns the predicate of a selection, and the range of places to scan. The predicate ignores Text for an
@@ -35,7 +45,7 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 		return nil, after, upTo, err
 	}
 	var places map[queue.Place]bool
-	if s.Places != nil {
+	if after = s.after; s.Places != nil {
 		places = map[queue.Place]bool{}
 		first := queue.Place{Lane: math.MaxUint8, Seq: math.MaxUint64}
 		for _, p := range s.Places {
@@ -87,7 +97,10 @@ func (z *bulkOp) check(ctx context.Context, op string, s *Selection) error {
 	if err := s.checkPlaces(op, z.box); err != nil {
 		return err
 	}
-	if err := s.Check(op); err != nil || !review.DryRun || z.to == nil {
+	if err := s.Check(op); err != nil {
+		return err
+	}
+	if err := z.checkOneID(ctx, op, *s); err != nil || !review.DryRun || z.to == nil {
 		return err
 	}
 	v, _, err := z.survey(ctx, op, s)
@@ -95,6 +108,33 @@ func (z *bulkOp) check(ctx context.Context, op string, s *Selection) error {
 		return err
 	}
 	return review.proceed(v.messages, false)
+}
+
+// checkOneID refuses an id that several messages have, unless the request says how many it means. An exported message
+// that is sent again keeps its id, and the removal of the original must not take the correction too.
+// The dead letters that one message has left in different subscriptions or queues count as one message.
+func (z *bulkOp) checkOneID(ctx context.Context, op string, s Selection) error {
+	counted := s.Most > 0 || s.Places != nil
+	if s.ID == "" || counted || z.reason == ledger.Retried {
+		return nil
+	}
+	found, origins, bodies := 0, map[[3]string]bool{}, map[[sha256.Size]byte]bool{}
+	err := (&bulkOp{box: z.box, copies: true}).eachSelected(ctx, op, &s, false, func(_ context.Context, page []Seen) error {
+		for _, seen := range page {
+			if m := seen.Message; isDeadLetter(m) {
+				origins[[3]string{m.Original.String(), textProperty(m, propSubscription), textProperty(m, propTopic)}] = true
+				bodies[sha256.Sum256(m.Body)] = true
+			}
+		}
+		found += len(page)
+		return nil
+	})
+	oneMessage := found <= 1 || len(origins) == found && len(bodies) == 1
+	if err != nil || oneMessage {
+		return err
+	}
+	return broker.Errorf(broker.KindInvalidArgument, op, "nothing was changed, because %d messages in %s have the ID %s: add --count 1 (most in the API) for the first one, "+
+		"--count %[1]d for all, or --selector or --text to tell them apart", found, z.box.dest, broker.Clip(s.ID))
 }
 
 // eachSelected calls fn with each page of the messages that z would examine. It sets s.UpTo, so that
@@ -106,7 +146,7 @@ func (z *bulkOp) eachSelected(ctx context.Context, op string, s *Selection, bare
 		return err
 	}
 	q, left := Question{Most: bulkStepSize, Filter: s.Filter, Bare: bare}, cmp.Or(max(s.Most, 0), math.MaxInt)
-	if after.Seq != 0 {
+	if after != (queue.Place{}) {
 		q.After = placeOf(after)
 	}
 	locked := z.box.lockedPlaces() // the machine lacks those of an earlier master
@@ -129,7 +169,7 @@ func (z *bulkOp) eachSelected(ctx context.Context, op string, s *Selection, bare
 		if z.box.emptying.Load() > 0 { // the page may lack messages
 			return broker.Errorf(broker.KindInvalidDestination, op, "%s is being deleted", z.box.dest)
 		}
-		if _, exists := ms.cfg.Store.Queue(z.box.id); !exists { // the browser takes a deletion for the end of the queue
+		if _, exists := ms.cfg.Store.Queue(z.box.id); !exists && z.box.id != 0 { // the browser takes a deletion for the end of the queue
 			return broker.Errorf(broker.KindInvalidDestination, op, "%s was deleted", z.box.dest)
 		}
 		s.UpTo = cmp.Or(s.UpTo, page.UpTo)

@@ -152,8 +152,8 @@ func (rb *recycleBin) discardOf(q *store.QueueInfo, keep time.Duration) Discard 
 	return d
 }
 
-// Forget permanently deletes an entry of the bin. It refuses an entry that is being filled or restored. It refuses
-// an entry that has grown since InBin once for each user.
+// Forget permanently deletes an entry of the bin, with the history of its messages. It refuses an entry that is being filled or
+// restored. It refuses an entry that has grown since InBin once for each user.
 func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"
 	ms, q, err := b.lookupBinEntry(op, id)
@@ -162,6 +162,9 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	}
 	var batch store.Batch
 	var depth uint64
+	if ms.checkErasable(op) == nil {
+		ms.note(&batch, operatorLabel(userOf(ctx)), store.Note{Erases: true})
+	}
 	for _, part := range q.parts {
 		if !ms.bin.removals.closeIdle(part.ID) {
 			return broker.Errorf(broker.KindInUse, op, "a running request is still filling or restoring entry %d: list the bin again after it has ended", id)

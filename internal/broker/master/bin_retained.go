@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/relaywire"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -94,6 +96,27 @@ func (rb *recycleBin) discardRetained(ctx context.Context, op string, m *message
 	}
 	ReviewOf(ctx).took(ms, 1, bin)
 	return nil
+}
+
+// erase clears the retained message of a topic, which is stored at a position, and ends its history. The message stays
+// while other topics retain it.
+func (ret *retainedStore) erase(ctx context.Context, topic message.Destination, at store.Pos, by *trace.Label) error {
+	ms := ret.master
+	ret.mu.Lock()
+	e := ret.topics[topic.Name]
+	replaced, last := e == nil || e.pos != at, e != nil && e.names == 1
+	ret.mu.Unlock()
+	if replaced {
+		return nil
+	}
+	empty := &message.Message{Destination: topic, Persistent: true}
+	var b store.Batch
+	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: ret.box.id, Lane: store.Lane(ret.box.baseLane())}}, Header: empty.AppendHeader(nil)})
+	if last {
+		ms.note(&b, by, store.Note{Reason: uint8(ledger.Removed), Erases: true})
+		b.Remove(ret.box.id, at)
+	}
+	return ms.bin.proposeRetained(ctx, eraseOp, &b, ret.box, empty, 0)
 }
 
 // proposeRetained logs a batch whose first operation adds m to box, the mailbox of the retained messages.

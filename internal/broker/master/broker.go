@@ -297,12 +297,13 @@ type KeyReader interface {
 	HasVariant(producer string, sequence uint64, id string) bool
 }
 
-// A LogState reports the last applied entry, the last two term records, the format level and the cluster records.
+// A LogState reports the last applied entry, the last two term records, the format level, the last erasure and the cluster records.
 type LogState interface {
 	Applied() (index wal.Index, term uint64, membership []byte)
 	TermIndex() wal.Index
 	PreviousTermIndex() wal.Index
 	Level() uint64
+	LastErasure() wal.Index
 	Record(name string) string
 }
 

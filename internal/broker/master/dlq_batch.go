@@ -62,7 +62,8 @@ type dlqMove struct {
 
 // exit returns the exit that removes the message from its source mailbox.
 func (b *dlqMove) exit() *exit {
-	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header, fromBin: b.fromBin}
+	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header, fromBin: b.fromBin,
+		erases: b.bulk != nil && b.bulk.erases}
 }
 
 // dlqMoves holds the pending moves of a shard. Only the shard uses it.

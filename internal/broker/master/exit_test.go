@@ -35,6 +35,8 @@ func TestOneExit(t *testing.T) {
 		"bin_retained.go restoreRetained Shift":               "restores a retained message from the bin",
 		"bin_retained.go restoreRetained DeleteIdle":          "deletes an empty bin entry",
 		"bin.go Forget DeleteQueue":                           "an operator deletes a bin entry",
+		"admin_erase_stored.go removeBinned Remove":           "an operator erases messages in the bin",
+		"bin_retained.go erase Remove":                        "an operator erases a retained message",
 		"bin_expiry.go expiry DeleteQueue":                    "a bin entry exceeds binTime or binLimit",
 		"bin_expiry.go expiry DeleteIdle":                     "deletes an empty bin entry",
 		"topic_retained.go remove Remove":                     "removes a replaced retained message or session state",

@@ -62,12 +62,14 @@ func HistoryFilter(q *history.Query) (f history.Filter, err error) {
 		f.Body = func(m *message.Message) bool { return payload.Contains(m, q.Text) }
 	}
 	byTopic, readdresses := q.Pattern.Kind == message.Topic, readsDestination(sel)
-	if byName := q.ID != "" || q.CorrelationID != ""; sel == nil && !byName && !byTopic {
+	if byName := q.ID != "" || q.CorrelationID != "" || q.Origins != nil; sel == nil && !byName && !byTopic {
 		return f, nil
 	}
 	f.Header = func(p *store.Holder, m *message.Message) bool {
 		switch {
 		case q.ID != "" && !trace.HasID(m, q.ID), q.CorrelationID != "" && m.CorrelationID != q.CorrelationID:
+			return false
+		case q.Origins != nil && !patterns(q.Origins).coverOriginOf(m):
 			return false
 		case byTopic && !slices.ContainsFunc(pastTopics(p.Subscription, m), func(name string) bool { return reaches(q.Pattern.Name, name) }):
 			return false

@@ -98,7 +98,7 @@ func (s *scheduler) removeJob(ctx context.Context, op, id string, n store.JobID,
 			return err
 		}
 		var batch store.Batch
-		ms.note(&batch, operatorLabel(userOf(ctx)), store.Note{Reason: uint8(ledger.Removed)})
+		ms.note(&batch, operatorLabel(userOf(ctx)), store.Note{Reason: uint8(ledger.Removed), Erases: ReviewOf(ctx).erases})
 		if !toBin {
 			batch.Fire(store.Fire{Job: n, Due: j.Due})
 		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
@@ -164,20 +164,23 @@ func (s *scheduler) discardJobs(ctx context.Context, from, to int64, selected fu
 	}); err != nil || len(ids) == 0 {
 		return err
 	}
-	return ms.bin.discardVia(ctx, op, v, v.bytes, func(toBin bool) error {
-		for some := range slices.Chunk(ids, concurrentJobRemovals) {
-			var wg sync.WaitGroup
-			errs := make([]error, len(some))
-			for i, id := range some {
-				wg.Go(func() { errs[i] = unlessGone(ms.scheduler.removeJob(ctx, op, jobName(id), id, 0, toBin)) })
-			}
-			wg.Wait()
-			if err := cmp.Or(errs...); err != nil {
-				return err
-			}
+	return ms.bin.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return s.removeJobs(ctx, op, ids, toBin) })
+}
+
+// removeJobs is removeJob for several jobs, which need not exist any more.
+func (s *scheduler) removeJobs(ctx context.Context, op string, ids []store.JobID, toBin bool) error {
+	for some := range slices.Chunk(ids, concurrentJobRemovals) {
+		var wg sync.WaitGroup
+		errs := make([]error, len(some))
+		for i, id := range some {
+			wg.Go(func() { errs[i] = unlessGone(s.removeJob(ctx, op, jobName(id), id, 0, toBin)) })
 		}
-		return nil
-	})
+		wg.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // concurrentJobRemovals is how many removals of RemoveJobs share a flush of the log.

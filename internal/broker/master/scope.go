@@ -1,7 +1,6 @@
 package master
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/quorate/quorate/internal/base/budget"
@@ -97,12 +96,12 @@ func (s *Scope) mayManage(d message.Destination) error {
 	return s.user.mayAll(access.Delete, d)
 }
 
-// mayForward checks that the user may send the messages of a queue to another destination.
-func (s *Scope) mayForward(queue string, to message.Destination) error {
+// maySend checks that the user may send stored messages on to a destination.
+func (s *Scope) maySend(to message.Destination) error {
 	if s.user == nil {
 		return nil
 	}
-	return cmp.Or(s.MayRead(asQueue(queue)), s.user.maySendAll(s.user.master.dotted(to)))
+	return s.user.maySendAll(s.user.master.dotted(to))
 }
 
 // everything stands for all queues and topics in a permission check.

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -28,14 +29,18 @@ func (s *Scope) Delete(ctx context.Context, name string) error {
 	if err := s.mayManage(asQueue(name)); err != nil {
 		return err
 	}
-	return s.b.Delete(ctx, name)
+	return s.endingHistory(ctx, "delete", history.Query{Queue: name}, nil, func(ctx context.Context) error { return s.b.Delete(ctx, name) })
 }
 
 func (s *Scope) DeleteTopic(ctx context.Context, name string) error {
-	if err := s.mayManage(message.Destination{Kind: message.Topic, Name: name}); err != nil {
+	topic := message.Destination{Kind: message.Topic, Name: name}
+	if err := s.mayManage(topic); err != nil {
 		return err
 	}
-	return s.b.DeleteTopic(ctx, name)
+	if review := ReviewOf(ctx); review.EndsHistory && hasWildcard(name) {
+		review.EndsHistory, review.HistoryStays = false, "the name would select that of other topics too"
+	}
+	return s.endingHistory(ctx, "delete", history.Query{Pattern: topic}, nil, func(ctx context.Context) error { return s.b.DeleteTopic(ctx, name) })
 }
 
 // CreateDurable needs the permissions of a subscriber. The subscription has no owner until a client opens it.
@@ -64,14 +69,15 @@ func (s *Scope) DeleteDurable(ctx context.Context, client, name string) error {
 			return err
 		}
 	}
-	return s.b.DeleteDurable(ctx, client, name)
+	past := history.Query{Client: client, Subscription: name}
+	return s.endingHistory(ctx, "unsubscribe", past, nil, func(ctx context.Context) error { return s.b.DeleteDurable(ctx, client, name) })
 }
 
 func (s *Scope) Purge(ctx context.Context, name string) error {
 	if err := s.mayControl(asQueue(name)); err != nil {
 		return err
 	}
-	return s.b.Purge(ctx, name)
+	return s.endingHistory(ctx, "purge", history.Query{Queue: name}, nil, func(ctx context.Context) error { return s.b.Purge(ctx, name) })
 }
 
 func (s *Scope) Pause(ctx context.Context, name string) error {
@@ -133,34 +139,44 @@ func (s *Scope) PostBatch(ctx context.Context, batch Batch) (int, error) {
 // UserID returns the JMSXUserID that Post gives to the messages of a request.
 func (s *Scope) UserID(ctx context.Context) string { return s.b.userID(ctx) }
 
-// Remove needs the read permission, because the count for a selector reveals the content of messages.
-func (s *Scope) Remove(ctx context.Context, name string, sel Selection) (Change, error) {
-	if err := s.MayRead(asQueue(name)); err != nil {
-		return Change{}, err
+// Remove, Move, Copy and SendBack also accept a wildcard; see inQueues. Even Remove needs the read permission, because
+// the count for a selector reveals the content of messages.
+
+func (s *Scope) Remove(ctx context.Context, name string, sel Selection) (c Change, err error) {
+	past := history.Query{Queue: name}
+	if ms := s.b.current(); ms != nil && s.IsQueuePattern(name) {
+		past = history.Query{Pattern: ms.dotted(asQueue(name))}
 	}
-	return s.b.Remove(ctx, name, sel)
+	err = s.endingHistory(ctx, "remove", past, &sel, func(ctx context.Context) (err error) {
+		c, err = s.inQueues(ctx, "remove", name, sel, message.Destination{}, s.b.Remove)
+		return err
+	})
+	return c, err
 }
 
 func (s *Scope) Move(ctx context.Context, name string, sel Selection, to message.Destination) (Change, error) {
-	if err := s.mayForward(name, to); err != nil {
+	if err := s.maySend(to); err != nil {
 		return Change{}, err
 	}
-	return s.b.Move(ctx, name, sel, to)
+	return s.inQueues(ctx, "move", name, sel, to, func(ctx context.Context, name string, sel Selection) (Change, error) {
+		return s.b.Move(ctx, name, sel, to)
+	})
 }
 
 func (s *Scope) Copy(ctx context.Context, name string, sel Selection, to message.Destination) (int, error) {
-	if err := s.mayForward(name, to); err != nil {
+	if err := s.maySend(to); err != nil {
 		return 0, err
 	}
-	return s.b.Copy(ctx, name, sel, to)
+	c, err := s.inQueues(ctx, "copy", name, sel, to, func(ctx context.Context, name string, sel Selection) (Change, error) {
+		n, err := s.b.Copy(ctx, name, sel, to)
+		return Change{Done: n}, err
+	})
+	return c.Done, err
 }
 
 // SendBack skips the dead letters to whose original destinations the user may not send.
 func (s *Scope) SendBack(ctx context.Context, name string, sel Selection) (Change, error) {
-	if err := s.MayRead(asQueue(name)); err != nil {
-		return Change{}, err
-	}
-	return s.b.SendBack(s.into(ctx), name, sel)
+	return s.inQueues(s.into(ctx), "retry", name, sel, message.Destination{}, s.b.SendBack)
 }
 
 // RestoreFromBin needs the write permission, and the permissions for creating a queue or subscription that is missing.

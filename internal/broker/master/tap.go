@@ -115,6 +115,22 @@ func (all *taps) arrived(box *mailbox, m *message.Message, at queue.Place, bare 
 	}
 }
 
+// drop removes messages that the readers have yet to get.
+func (all *taps) drop(selects func(Arrival) bool) {
+	for _, t := range all.list() {
+		t.mu.Lock()
+		waiting := slices.Clone(t.mu.waiting.arrivals)
+		t.mu.Unlock()
+		selected := map[Arrival]bool{}
+		for _, a := range waiting { // without the lock, which the shards need
+			selected[a] = selects(a)
+		}
+		t.mu.Lock()
+		t.mu.waiting.arrivals = slices.DeleteFunc(t.mu.waiting.arrivals, func(a Arrival) bool { return selected[a] })
+		t.mu.Unlock()
+	}
+}
+
 func (t *Tap) offer(a Arrival) {
 	size := a.Message.Size()
 	t.mu.Lock()

@@ -7,7 +7,7 @@ import (
 
 // A Seizure takes matching messages out of a queue for an operator. It bypasses the dispatch rules,
 // so pausing, message groups and exclusive consumers have no effect on it. Delivered messages stay
-// with their consumers.
+// with their consumers, unless Revoked is set.
 type Seizure struct {
 	Match  func(*Entry) bool // receives entries with a Value, first possibly without a body; also called from other goroutines
 	Text   []byte            // as in Query
@@ -16,6 +16,10 @@ type Seizure struct {
 	Memory bool              // take only volatile messages
 	After  Place             // exclusive lower bound
 	UpTo   Place             // inclusive upper bound; zero means no bound
+
+	// If Revoked is set, the seizure also takes the messages that consumers hold, and reports each of them. Whatever
+	// the consumer later does with such a message has no effect.
+	Revoked func(*Entry)
 
 	// Taken receives the entries that one step has taken. Each Entry is Held: the caller moves or
 	// drops it and then calls Settle. busy is the number of matching messages that consumers or
@@ -125,7 +129,7 @@ func (m *Machine) matchVolatile(s *Seizure) (found []*Entry) {
 		default:
 			continue
 		}
-		if e.state.waiting() && found[len(found)-1].Value != nil {
+		if s.takes(e) && found[len(found)-1].Value != nil {
 			waiting++
 		}
 	}
@@ -147,7 +151,11 @@ func (m *Machine) endStep(s *Seizure, stored []*Entry) {
 			e.state, e.Size = Held, e.Size+e.Missing // a trim after Release needs the whole size
 			m.window.insert(i, e)
 			list = append(list, e)
-		} else if old := m.window.list[i]; old.state.waiting() && e.Value != nil {
+		} else if old := m.window.list[i]; s.takes(old) && e.Value != nil {
+			if old.Busy() {
+				m.revoke(old)
+				s.Revoked(old)
+			}
 			m.hold(old)
 			old.Value, old.Bare, old.Missing = e.Value, e.Bare, e.Missing
 			list = append(list, old)
@@ -162,6 +170,19 @@ func (m *Machine) endStep(s *Seizure, stored []*Entry) {
 	s.at, s.copies = s.end, nil
 	m.seizures = slices.DeleteFunc(m.seizures, func(other *Seizure) bool { return other == s })
 	s.Taken(list, busy, s.end != s.last())
+}
+
+// takes reports whether the state of a message lets the seizure take it.
+func (s *Seizure) takes(e *Entry) bool { return e.state.waiting() || s.Revoked != nil && e.Busy() }
+
+// revoke takes e away from the consumer that holds it.
+func (m *Machine) revoke(e *Entry) {
+	if e.state == Delivered {
+		m.returnCredit(e)
+		m.set(e, Held)
+	}
+	e.consumer = nil
+	m.groupReturned(e)
 }
 
 // hold marks e as Held, so that no consumer receives it.

@@ -132,6 +132,9 @@ func purgeQueues(ctx context.Context, t *run) error {
 		do, body = "remove", api.Selection{Selector: selector}
 	}
 	query := url.Values{"force": {fmt.Sprint(t.force)}}
+	if t.force { // ActiveMQ's task concerns only pending messages
+		query.Set("keepHistory", "true")
+	}
 	var failures []error
 	for _, q := range queues {
 		var preview api.Preview

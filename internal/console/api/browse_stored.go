@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
@@ -52,10 +51,7 @@ func showBinned(c *call) (any, error) {
 }
 
 func browseJobs(c *call) (any, error) {
-	pattern := message.Destination{Name: strings.TrimSpace(c.FormValue("destination"))}
-	if withKind, err := message.ParseDestination(pattern.Name); err == nil && withKind.Name != pattern.Name {
-		pattern = withKind
-	}
+	pattern := patternOf(c.FormValue("destination"))
 	matches := func(d message.Destination) bool {
 		return (pattern.Kind == 0 || pattern.Kind == d.Kind) && wildcard.Match(pattern.Name, d.Name)
 	}

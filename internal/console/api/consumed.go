@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -30,19 +31,24 @@ func listConsumed(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if b.IsQueuePattern(q.Queue) {
+		q.Queue, q.Pattern = "", message.Destination{Kind: message.Queue, Name: q.Queue}
+	}
 	out := Messages{Items: []Message{}, Whole: c.wantsWhole()}
 	err = c.w.Browse(func() (int, error) {
 		page, err := b.Consumed(c.Context(), q)
-		if text := c.FormValue("text"); text != "" {
-			page.Messages = slices.DeleteFunc(page.Messages, func(m history.Consumed) bool { return !master.Contains(m.Message, text) })
+		memory := out.fillConsumed(c.s, &page)
+		for i := 0; i < len(out.Items) && !q.Pattern.IsZero(); i++ {
+			out.Items[i].Queue = page.Messages[i].Place.Name
 		}
-		return out.fillConsumed(c.s, &page), err
+		return memory, err
 	})
 	return result(out, err)
 }
 
 func (c *call) historyQuery() (q history.Query, err error) {
-	q = history.Query{Queue: c.PathValue("name"), Selector: c.FormValue("selector"), CorrelationID: c.FormValue("correlationId"), Bodies: true}
+	f := c.filter()
+	q = history.Query{Queue: c.PathValue("name"), ID: f.ID, CorrelationID: f.CorrelationID, Selector: f.Selector, Text: f.Text, Bodies: true}
 	if q.Queue == "" {
 		q.Client, q.Subscription = c.FormValue("client"), c.FormValue("name")
 	}

@@ -96,6 +96,7 @@ var equivalents = map[string]Equivalent{
 	"POST /queues/{name}/batch":    {Do: "send", Page: "sendMessage.action"},
 	"POST /topics/{name}/batch":    {Do: "send", Page: "sendMessage.action"},
 	"POST /queues/{name}/remove":   {Do: "remove messages", Page: "deleteMessage.action"},
+	"POST /erasures":               {Do: model.EraseAction, Page: "deleteMessage.action"},
 	"POST /queues/{name}/retry":    {Do: "retry", Page: "retryMessage.action"},
 	"POST /queues/{name}/move":     {Do: "move messages", Page: "moveMessage.action"},
 	"POST /queues/{name}/copy":     {Do: "copy messages", Page: "copyMessage.action"},

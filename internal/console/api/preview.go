@@ -34,17 +34,31 @@ var reviewed = map[string]bool{
 	"POST /transactions/{name}/rollback": false,
 }
 
+// endingHistory lists the reviewed routes that also end the history of what they select if they are forced.
+var endingHistory = []string{"POST /queues/{name}/purge", "POST /queues/{name}/remove", "DELETE /queues/{name}", "DELETE /topics/{name}", "DELETE /subscriptions"}
+
 // removing lists the reviewed routes that take messages away. Each of them returns a Removal.
-var removing = []string{
-	"POST /queues/{name}/purge", "POST /queues/{name}/remove", "DELETE /queues/{name}", "DELETE /topics/{name}",
-	"DELETE /subscriptions", "DELETE /scheduled/{id}", "DELETE /bin/{id}",
+var removing = append([]string{"DELETE /scheduled/{id}", "DELETE /bin/{id}"}, endingHistory...)
+
+var keepHistoryParameter = parameter{"keepHistory", "boolean", "If `true`, a forced request keeps the history. Otherwise, it also erases the consumed messages that it selects."}
+
+// A HistoryEffect says what a forced request does to the consumed messages that it selects.
+type HistoryEffect struct {
+	HistoryEnded bool   `json:"historyEnded,omitzero"`
+	HistoryStays string `json:"historyStays,omitzero"` // the reason
+	Consumed     int    `json:"consumed,omitzero"`     // the erased messages, if the request has searched for them
+}
+
+func historyEffectOf(review *master.Review) HistoryEffect {
+	return HistoryEffect{review.HistoryEnded, review.HistoryStays, review.Consumed}
 }
 
 // A Removal is the result of a request that takes messages away.
 type Removal struct {
 	Change
 	Bin       []string `json:"bin"`       // the entries of the bin that have the messages
-	Permanent bool     `json:"permanent"` // messages were destroyed
+	Permanent bool     `json:"permanent"` // pending messages were destroyed
+	HistoryEffect
 }
 
 // removalOf adds the effect in review to the result of a route. A request that has failed without an effect has no result.
@@ -54,7 +68,7 @@ func removalOf(review *master.Review, result any, err error) (any, error) {
 		return nil, err
 	}
 	change.Done = review.Taken
-	r := Removal{change, []string{}, review.Taken > 0 && (review.Permanent || len(review.Bin) == 0)}
+	r := Removal{change, []string{}, review.Taken > 0 && (review.Permanent || len(review.Bin) == 0), historyEffectOf(review)}
 	for _, id := range review.Bin {
 		r.Bin = append(r.Bin, strconv.FormatUint(id, 10))
 	}
@@ -73,10 +87,11 @@ type Preview struct {
 	Forcible bool   `json:"forcible,omitempty"` // force=true also processes messages that would be left
 	Detail   string `json:"detail,omitempty"`   // with Forcible: Cause without the advice to force
 	Loss     string `json:"loss,omitempty"`     // with force=true: why the bin cannot keep the messages
+	HistoryEffect
 }
 
 func previewOf(review *master.Review) Preview {
-	p := Preview{Expected: Change(review.Expected), Permanent: review.Permanent, Cause: review.Cause, Creates: review.Creates, Loss: review.Loss}
+	p := Preview{Expected: Change(review.Expected), Permanent: review.Permanent, Cause: review.Cause, Creates: review.Creates, Loss: review.Loss, HistoryEffect: historyEffectOf(review)}
 	if hint := review.HintIn(p.Cause); hint != "" {
 		p.Forcible, p.Detail = true, strings.ReplaceAll(p.Cause, hint, "")
 	}
@@ -92,6 +107,11 @@ func (p Preview) String() string {
 	text := fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(master.Change(p.Expected), p.Cause))
 	if p.Creates != "" {
 		text += "; " + p.Creates + " does not exist, and would be created"
+	}
+	if p.HistoryEnded {
+		text += "; the consumed messages of the selection would be erased"
+	} else if p.HistoryStays != "" {
+		text += "; the history would stay, because " + p.HistoryStays
 	}
 	return text
 }
@@ -109,8 +129,13 @@ func withPreviews(all []route) []route {
 		if forcible {
 			all[i].query = append(slices.Clip(r.query), forceParameter)
 		}
+		endsHistory := slices.Contains(endingHistory, r.method+" "+r.path)
+		if endsHistory {
+			all[i].query = append(all[i].query, keepHistoryParameter)
+		}
 		run := func(c *call, review *master.Review) (any, error) {
 			review.Force = c.forced()
+			review.EndsHistory = review.Force && endsHistory && c.URL.Query().Get(keepHistoryParameter.name) != "true"
 			c.Request = c.WithContext(master.WithReview(c.Context(), review))
 			result, err := r.do(c)
 			return result, markForcible(err, review)

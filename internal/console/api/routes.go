@@ -106,7 +106,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, historyRoutes, drainRoutes, restartRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, auditRoutes, traceRoutes, searchRoutes, storedRoutes, consumedRoutes, replayRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, restartRoutes, liftRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, auditRoutes, traceRoutes, searchRoutes, storedRoutes, consumedRoutes, replayRoutes, eraseRoutes, batchRoutes, tapRoutes, producerRoutes, backupRoutes, siteRoutes, reloadRoutes)
 	routes = withPreviews(routes)
 }
 
@@ -225,7 +225,16 @@ func (c *call) browseQuery() (q master.Question, err error) {
 	return q, err
 }
 
-func browse(c *call) (any, error) { return c.browseWith(c.page) }
+func browse(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	if name := c.PathValue("name"); b.IsQueuePattern(name) {
+		return c.searchQueues(name)
+	}
+	return c.browseWith(c.page)
+}
 
 // browseWith returns the page of messages that read finds for the request's parameters.
 func (c *call) browseWith(read func(*master.Scope, master.Question) (master.Page, error)) (any, error) {

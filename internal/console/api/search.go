@@ -27,7 +27,8 @@ var subscriptionParameters = []parameter{{"client", "string", "Client id of the 
 var searchRoutes = []route{
 	{"GET", "/messages", "search the messages of several queues, until a page has no next", model.Monitor,
 		slices.Concat([]parameter{{"queues", "string", "A pattern with ActiveMQ's wildcards, such as `orders.>`. The default selects all queues."},
-			{"count", "boolean", "If `true`, returns the number of matches in each queue instead of the messages. Add up the pages."}}, browseParameters), nil, Messages{}, searchMessages},
+			{"count", "boolean", "If `true`, returns the number of matches in each queue instead of the messages. Add up the pages."}}, browseParameters), nil, Messages{},
+		func(c *call) (any, error) { return c.searchQueues(cmp.Or(c.FormValue("queues"), ">")) }},
 	{"GET", "/subscription/messages", "browse the messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, browseParameters, []parameter{upToParameter}), nil, Messages{}, browse},
 	{"GET", "/subscription/messages/{place}", "show a message of a durable subscription", model.Monitor, subscriptionParameters, nil, Message{}, showMessage},
 }
@@ -44,7 +45,8 @@ func (c *call) page(b *master.Scope, q master.Question) (master.Page, error) {
 	return b.BrowseDurable(c.Context(), s.Durable.Client, s.Durable.Name, q)
 }
 
-func searchMessages(c *call) (any, error) {
+// searchQueues returns a page of the pending messages in the queues that match a pattern.
+func (c *call) searchQueues(pattern string) (any, error) {
 	q, err := c.browseQuery()
 	if err != nil {
 		return nil, err
@@ -52,7 +54,7 @@ func searchMessages(c *call) (any, error) {
 	if err := q.Check("search"); err != nil { // also if all queues are empty
 		return nil, err
 	}
-	first, place, err := parseSearchCursor(string(q.After))
+	first, place, upTo, err := parseSearchCursor(string(q.After))
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +62,6 @@ func searchMessages(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	pattern := cmp.Or(c.FormValue("queues"), ">")
 	found := b.Find(func(f *master.Found) bool {
 		return f.Destination().Kind == message.Queue && wildcard.Match(pattern, f.Destination().Name)
 	})
@@ -79,11 +80,11 @@ func searchMessages(c *call) (any, error) {
 		began := time.Now()
 		for i, name := range names {
 			if q.Most = limit - len(out.Items); q.Most <= 0 || memory > searchMemory || i > 0 && time.Since(began) > timing.Timeout(searchTime) {
-				out.Next = searchCursor(name, "")
+				out.Next = searchCursor(name, "", "")
 				break
 			}
-			if q.After = ""; name == first {
-				q.After = place
+			if q.After, q.UpTo = "", ""; name == first {
+				q.After, q.UpTo = place, upTo
 			}
 			page, err := c.searchQueue(b, name, q, &out)
 			if _, exists := b.Destination(message.Destination{Kind: message.Queue, Name: name}); err != nil && (exists || broker.KindOf(err) == broker.KindNotMaster) {
@@ -97,7 +98,7 @@ func searchMessages(c *call) (any, error) {
 				out.Items = append(out.Items, m)
 			}
 			if part.Next != "" {
-				out.Next = searchCursor(name, part.Next)
+				out.Next = searchCursor(name, part.Next, cmp.Or(q.UpTo, page.UpTo))
 				break
 			}
 		}
@@ -123,16 +124,18 @@ func (c *call) searchQueue(b *master.Scope, name string, q master.Question, out 
 	return page, err
 }
 
-// searchCursor encodes the position of a search. A queue's name need not be valid UTF-8.
-func searchCursor(queue, place string) string {
-	return base64.RawURLEncoding.EncodeToString([]byte(queue)) + "." + place
+// searchCursor encodes the position of a search. A queue's name need not be valid UTF-8. upTo keeps a producer from
+// prolonging the search of a queue.
+func searchCursor(queue, place string, upTo master.Place) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(queue)) + "." + place + "~" + string(upTo)
 }
 
-func parseSearchCursor(cursor string) (queue string, place master.Place, err error) {
+func parseSearchCursor(cursor string) (queue string, place, upTo master.Place, err error) {
 	encoded, rest, ok := strings.Cut(cursor, ".")
 	name, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || !ok && cursor != "" {
-		return "", "", model.BadField("after", "after=%.100q must be the field \"next\" of an earlier search", cursor)
+		return "", "", "", model.BadField("after", "after=%.100q must be the field \"next\" of an earlier search", cursor)
 	}
-	return string(name), master.Place(rest), nil
+	after, end, _ := strings.Cut(rest, "~")
+	return string(name), master.Place(after), master.Place(end), nil
 }

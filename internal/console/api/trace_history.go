@@ -124,6 +124,10 @@ func (c *call) joinMemories(b *master.Scope, out *Trace, id string, found *trace
 		if t.MoreContexts {
 			notes = append(notes, fmt.Sprintf("The history after %s has more messages with this trace id than are shown.", moment(t.Since)))
 		}
+		if t.ID < b.FirstTracedTerm() {
+			t.Events, t.Contexts, t.Omitted = nil, nil, 0
+			notes = append(notes, fmt.Sprintf("The deliveries and non-persistent messages between %s and %s are missing: an erasure has followed a change of master.", moment(t.Since), moment(t.Until)))
+		}
 		t.keepReadable(b)
 		out.add(&t)
 		before = t

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/security/webaccess"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -27,6 +26,38 @@ func (s *Session) onMaster(required Role, do, on string, fn func(*master.Scope) 
 		}
 		return fn(b)
 	})
+}
+
+// servingAs is the first half of onMaster, for a request whose audit record depends on its result.
+func (s *Session) servingAs(required Role, do string) (*master.Scope, error) {
+	if err := s.HasRole(required, do); err != nil {
+		return nil, err
+	}
+	b, err := s.Serving()
+	if err != nil {
+		return nil, s.Elsewhere(err)
+	}
+	return b, nil
+}
+
+// takeAway is onMaster for a request that can be forced. Its audit record says so, and whether the history has ended.
+func (s *Session) takeAway(ctx context.Context, required Role, do, on string, fn func(*master.Scope) error) error {
+	review := master.ReviewOf(ctx)
+	b, err := s.servingAs(required, do)
+	if err == nil {
+		err = fn(b)
+	}
+	c := console.Change{Do: do, On: on + forceMark(review.Force), Err: err}
+	if review.EndsHistory {
+		c.Err = withoutSelector(err)
+	}
+	if review.Consumed > 0 {
+		c.Result = fmt.Sprintf("%d consumed messages erased", review.Consumed)
+	} else if review.HistoryEnded {
+		c.Result = "history ended"
+	}
+	s.record(c)
+	return err
 }
 
 // Typed normalizes a destination name that a user typed. It trims surrounding spaces, because
@@ -65,7 +96,7 @@ func (s *Session) Create(ctx context.Context, d message.Destination) error {
 
 // Delete deletes a topic, or a queue with all its messages. It fails if the destination is in use.
 func (s *Session) Delete(ctx context.Context, d message.Destination) error {
-	return s.onMaster(Admin, "delete", d.String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error {
+	return s.takeAway(ctx, Admin, "delete", d.String(), func(b *master.Scope) error {
 		if d.Kind.IsTopic() {
 			return b.DeleteTopic(s.withUser(ctx), d.Name)
 		}
@@ -75,7 +106,7 @@ func (s *Session) Delete(ctx context.Context, d message.Destination) error {
 
 // Purge removes all pending messages from a queue.
 func (s *Session) Purge(ctx context.Context, name string) error {
-	return s.onMaster(Operator, "purge", queue(name).String()+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error { return b.Purge(s.withUser(ctx), name) })
+	return s.takeAway(ctx, Operator, "purge", queue(name).String(), func(b *master.Scope) error { return b.Purge(s.withUser(ctx), name) })
 }
 
 // Pause pauses or resumes the deliveries of a queue.
@@ -139,9 +170,14 @@ func Skipped(c master.Change, cause string) (text string) {
 }
 
 func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *master.Selection, to string, fn bulkOp) (c master.Change, err error) {
-	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) (err error) {
-		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
-			return BadField("selector", "the selector %q is blank", sel.Selector)
+	review, selected := master.ReviewOf(ctx), describeSelection(sel)
+	if review.EndsHistory { // see Erase
+		selected = describeFields(&sel.Filter)
+	}
+	on := queue(name).String() + selected + s.describeGroup(ctx, name, sel.DeadLetterGroup) + to
+	err = s.takeAway(ctx, Operator, do, on, func(b *master.Scope) (err error) {
+		if err := checkNotBlank(&sel.Filter); err != nil {
+			return err
 		}
 		c, err = fn.complete(ctx, b)
 		return err
@@ -209,9 +245,9 @@ func describeSelection(sel *master.Selection) string {
 	case sel.Places != nil:
 		return fmt.Sprintf(" %d messages", len(sel.Places))
 	case sel.Selector != "":
-		return " " + sel.Selector
+		return " " + sel.Selector + describeFields(&master.Filter{CorrelationID: sel.CorrelationID, Text: sel.Text})
 	}
-	return ""
+	return describeFields(&sel.Filter)
 }
 
 // Send sends a message and returns its id after the broker has confirmed it.
@@ -309,7 +345,7 @@ func (s *Session) Subscribe(ctx context.Context, sub store.Subscription) error {
 
 // Unsubscribe deletes a durable subscription and its pending messages.
 func (s *Session) Unsubscribe(ctx context.Context, client, name string) error {
-	return s.onMaster(Admin, "delete subscription", describeSubscription(client, name)+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
+	return s.takeAway(ctx, Admin, "delete subscription", describeSubscription(client, name), func(b *master.Scope) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
 }
 
 func describeSubscription(client, name string) string {
@@ -327,7 +363,7 @@ func (s *Session) Disconnect(id string) error {
 
 // RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
-	return s.onMaster(Operator, "remove-job", id+forceMark(master.ReviewOf(ctx).Force), func(b *master.Scope) error { return explainJobNumber(id, b.RemoveJob(s.withUser(ctx), id)) })
+	return s.takeAway(ctx, Operator, "remove-job", id, func(b *master.Scope) error { return explainJobNumber(id, b.RemoveJob(s.withUser(ctx), id)) })
 }
 
 // explainJobNumber adds the remedy if a request has failed because it names a job by its number. A number cannot

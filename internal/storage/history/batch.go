@@ -182,9 +182,7 @@ func (r *consumedReader) loadBody(c *candidate) {
 		c.missing = reasonLost
 	case !r.selectsBody(c.header.Data, body):
 		c.excluded = true
-	case r.q.Remains:
-		c.header.Data, c.body.Data = nil, nil
-	case !r.q.Bodies:
+	case !r.returnsBodies():
 		c.body.Data = nil
 	case len(body) <= store.PartSize: // it must not keep its whole entry in memory
 		c.body.Data = bytes.Clone(body)

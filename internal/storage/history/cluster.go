@@ -143,7 +143,11 @@ func (p *part) page(q *Query) (Page, error) {
 	for i := range p.Messages {
 		e := &p.Messages[i]
 		if q.Remains {
-			page.Messages = append(page.Messages, Consumed{Consumption: e.Consumption})
+			found := Consumed{Consumption: e.Consumption}
+			if m, err := message.DecodeHeader(e.Header); err == nil { // a damaged header must not prevent its erasure
+				found.ID = m.JMSMessageID()
+			}
+			page.Messages = append(page.Messages, found)
 			continue
 		}
 		m, err := message.DecodeHeader(e.Header)
@@ -151,7 +155,7 @@ func (p *part) page(q *Query) (Page, error) {
 			return Page{}, fmt.Errorf("read the message before %v: %w", e.Cursor, err)
 		}
 		m.Body = e.Body
-		page.Messages = append(page.Messages, Consumed{m, e.Consumption})
+		page.Messages = append(page.Messages, Consumed{Message: m, Consumption: e.Consumption})
 	}
 	return page, nil
 }

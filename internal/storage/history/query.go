@@ -30,6 +30,7 @@ type Query struct {
 	From, Until time.Time
 	// Options.Filter gives these fields their meaning.
 	ID, CorrelationID, Selector, Text string
+	Origins                           []message.Destination // if not nil, selects the dead letters from these names or wildcards
 
 	// Remains asks for all copies whose bytes the history has, although they are hidden, have expired or were not consumed.
 	// The results have no Message. With a period, they are the copies that left in it, and otherwise all that are not pending.
@@ -62,6 +63,7 @@ type Page struct {
 // Consumed is a message that a consumer has acknowledged.
 type Consumed struct {
 	Message *message.Message // as it was stored
+	ID      string           // the JMSMessageID, which replaces Message for Query.Remains
 	Consumption
 }
 
