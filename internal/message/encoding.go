@@ -40,6 +40,7 @@ const (
 	hasExpiration
 	hasProperties
 	hasEssentialWire // a flag without data; see Wire.Essential
+	hasNoHistory     // a flag without data; see NoHistory
 	knownFields      = 1<<iota - 1
 )
 
@@ -202,6 +203,7 @@ func (m *Message) present() uint64 {
 		{hasExpiration, m.Expiration != 0},
 		{hasProperties, len(m.Properties) > 0 || m.Native != nil || m.Identity != ""},
 		{hasEssentialWire, m.Wire.Essential()},
+		{hasNoHistory, m.Blank&NoHistory != 0},
 	} {
 		if f.set {
 			p |= f.bit
@@ -287,6 +289,9 @@ func (d *decoder) header(m *Message) error {
 	}
 	if !d.Bad && present&^uint64(knownFields) != 0 {
 		return fmt.Errorf("%w: unknown field bits in %#x", ErrVersion, present)
+	}
+	if present&hasNoHistory != 0 {
+		m.Blank |= NoHistory
 	}
 	m.Destination = d.destination()
 	m.ID = d.string()

@@ -256,7 +256,7 @@ const (
 )
 
 // Blank is a set of optional string fields that are present but empty. JMS distinguishes an empty
-// string from an absent (null) one. The highest bit is reserved for the broker.
+// string from an absent (null) one. The three highest bits are reserved for the broker.
 type Blank uint8
 
 // The optional string fields that an application can set.
@@ -265,6 +265,10 @@ const (
 	BlankType
 	BlankGroupID
 )
+
+// NoHistory is the bit of Blank that marks a message which has been in a destination with the policy disableMessageHistory.
+// No protocol carries it. Release 0.5 refuses a header with this bit.
+const NoHistory Blank = 1 << 5
 
 // A Property is one typed application property. Value is one of nil, bool,
 // int8, int16, Char, int32, int64, float32, float64, string, []byte, []any

@@ -25,6 +25,7 @@ func full() *Message {
 
 func TestHeaderRoundTrip(t *testing.T) {
 	for _, m := range []*Message{full(), {Destination: Destination{Topic, "t"}}, {Destination: Destination{Queue, "q"}, Blank: BlankType | BlankGroupID},
+		{Destination: Destination{Queue, "q"}, Blank: NoHistory}, {Destination: Destination{Topic, "t"}, Blank: NoHistory | ReachedKnown},
 		{Destination: Destination{Queue, "q"}, Native: &Native{ID: "ID:x", Form: Parted, Before: []byte("b"), After: []byte{}, Expiration: 5, Properties: 1}},
 		{Destination: Destination{Queue, "q"}, Properties: []Property{{"p", "v"}}, Native: &Native{Before: []byte{}, After: []byte("a"), Properties: 1}}} {
 		got, err := DecodeHeader(m.AppendHeader(nil))
