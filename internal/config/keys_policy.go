@@ -198,7 +198,7 @@ var policyKeys = []Key{
 		"Whether every subscriber is retroactive."),
 	onPolicy(Key{Name: "disableMessageHistory", Type: "true or false", Default: "false",
 		set: boolean(func(t *target) *bool { return &t.policy.NoHistory }),
-		Doc: "Whether the destination is excluded from the history and the trace. Messages that are consumed meanwhile can never be listed or replayed. Their bytes stay in the log files, which all destinations share, until `usage.history` removes those. Quorate only."}),
+		Doc: "Whether the destination's messages are excluded from the history and the trace, also where rules, dead letters and moves take them. Messages that are consumed meanwhile can never be listed or replayed. Their bytes stay in the log files, which all destinations share, until `usage.history` removes those. Quorate only."}),
 	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false",
 		set: boolean(func(t *target) *bool { return &t.policy.NoTrace }),
 		Doc: "Whether the destination is excluded from the message trace, so that a busy destination does not displace the deliveries of the others from its memory. Quorate only."}),

@@ -216,7 +216,8 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	err = z.eachSelected(ctx, op, &s, false, func(ctx context.Context, page []Seen) error {
 		var copies []*message.Message
 		for _, seen := range page {
-			copies = append(copies, ms.deadLetters.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
+			c := ms.deadLetters.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath) // a bridge would not return it to an earlier broker
+			copies = append(copies, ms.keepHidden(c, seen.Message, box.dest))
 		}
 		n, err := b.postCopies(ctx, copies)
 		done, selected = done+n, selected+len(page)

@@ -43,7 +43,7 @@ func (rb *recycleBin) discardTopic(ctx context.Context, op string, d message.Des
 			return true, err
 		}
 		if m != nil {
-			m = withoutRecordedTopics(m)
+			m = ms.keepHidden(withoutRecordedTopics(m), m, topic)
 			m.Destination = topic // the other topics of a list keep the message
 			all, v = append(all, m), v.plus(volume{1, int64(storedSize(m, len(m.Body)))})
 		}

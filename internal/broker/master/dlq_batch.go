@@ -79,6 +79,9 @@ type dlqMoves struct {
 
 // add queues a move. A move that needs no log entry takes effect at once.
 func (g *dlqMoves) add(s *shard, b dlqMove) {
+	if b.letter != nil {
+		b.letter = s.master.keepHidden(b.letter, b.msg, b.box.dest)
+	}
 	b.forward()
 	topics := b.topicTargets()
 	if b.letter == nil || len(topics) == 0 {

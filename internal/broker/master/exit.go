@@ -76,8 +76,18 @@ func (x *exit) log(b *store.Batch) bool {
 
 // note tells the history who causes the next operations of a batch, and why.
 func (x *exit) note(b *store.Batch) {
-	hidden := !x.fromBin && x.box.policy().NoHistory
-	x.at = x.box.shard.master.note(b, x.actor, store.Note{At: x.at, Reason: uint8(x.reason), Hidden: hidden, Erases: x.erases, Cause: x.cause})
+	x.at = x.box.shard.master.note(b, x.actor, store.Note{At: x.at, Reason: uint8(x.reason), Hidden: x.hidden(), Erases: x.erases, Cause: x.cause})
+}
+
+// hidden is master.hides for the messages of the exit.
+func (x *exit) hidden() bool {
+	switch {
+	case !x.fromBin && x.box.policy().NoHistory:
+		return true
+	case x.msg != nil:
+		return x.box.shard.master.arrivedHidden(x.box.dest, x.msg)
+	}
+	return x.entry != nil && x.entry.Hidden
 }
 
 // logAll adds a purge, or the deletion of the mailbox, to a batch.
@@ -138,7 +148,7 @@ func (x *exit) count(n uint64, stored bool) {
 		box.topicLedger.Add(x.reason, n)
 	}
 	ms.accounts.totals.Add(x.reason, n)
-	if !stored { // the history has the others
+	if !stored && !x.hidden() { // the history has the stored ones
 		ms.trace.exit(x)
 	}
 	ms.accounts.log.Note(ledger.Subject{Destination: box.dest, Durable: box.durable, Reason: x.reason, InBin: x.bin != 0}, n, x.msg)

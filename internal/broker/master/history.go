@@ -118,6 +118,9 @@ func (s *Scope) History(ctx context.Context, q history.Query) (history.Page, err
 	if err := s.mayReadHistory(ms, &q); err != nil {
 		return history.Page{}, err
 	}
+	if ms.rules().hidesSome && !q.Remains {
+		q.Hides = ms.hidesPast
+	}
 	page, err := ms.cfg.History.Read(ctx, q)
 	switch {
 	case errors.Is(err, history.ErrQuery):

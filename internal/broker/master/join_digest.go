@@ -39,7 +39,7 @@ func keyDigest(m *message.Message) [16]byte {
 // contentDigest omits the fields in which a copy from a retroactiveBuffer differs from the stored message.
 func contentDigest(m *message.Message) [16]byte {
 	c := asResent(withoutReached(m)).WithIdentity(m.Key())
-	c.Destination, c.Original = message.Destination{}, message.Destination{}
+	c.Destination, c.Original, c.Blank = message.Destination{}, message.Destination{}, c.Blank&^message.NoHistory
 	body := backfillDigest(m.Body) // the sender may have reused its id
 	return backfillDigest(c.AppendHeader(body[:]))
 }

@@ -36,6 +36,7 @@ type ruleSet struct {
 	virtualByName                        *wildcard.Index[*policy.VirtualTopic]
 
 	// Each of these is set if it holds for some policy.
+	hidesSome         bool // it disables the history
 	recovers          bool // it keeps messages for retroactive subscriptions
 	alwaysRetroactive bool
 	alwaysRecovers    bool // both
@@ -56,6 +57,7 @@ func newRuleSet(ms *master, rules Rules, serial uint64) (*ruleSet, error) {
 	rs.compositesByTarget = wildcard.IndexRules(composites, func(c *composite) string { return c.targetNames(rules.Virtual.PathSeparators) })
 	rs.virtualByName = wildcard.IndexRules(rules.Virtual.Topics, func(v *policy.VirtualTopic) string { return v.Name })
 	rs.readdresses = readdresses(&rules.Virtual)
+	rs.hidesSome = rs.Policies.Any(func(p *policy.Policy) bool { return p.NoHistory })
 	rs.recovers = rs.Policies.Recovers()
 	rs.alwaysRetroactive = rs.Policies.Any(func(p *policy.Policy) bool { return p.AlwaysRetroactive })
 	rs.alwaysRecovers = rs.Policies.Any(func(p *policy.Policy) bool { return p.AlwaysRetroactive && p.Recovery != policy.RecoverNothing })

@@ -274,6 +274,7 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 		d.Destination, a.priority = box.destination(m), m.Priority
 		d.topic = box.topicCounters(d.Destination)
 		d.measure(m)
+		e.Hidden = s.master.arrivedHidden(box.dest, m)
 		s.master.trace.delivered(d, m)
 	}
 	if !e.Volatile && (e.Missing > 0 || !box.policy().Advise.Consumed) { // a redelivery would take a header for the whole message

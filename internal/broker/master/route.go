@@ -25,6 +25,8 @@ type route struct {
 	toTopics       []leg                         // the legs that end at a topic
 	indirect       map[message.Destination][]leg // the legs that pass a mirror or several rules, by their ends
 	persistent     bool                          // the Interceptor of a destination makes messages persistent
+	hiddenEnds     map[message.Destination]bool  // the ends of the hidden legs
+	hidesAll       bool                          // disableMessageHistory applies to every copy
 
 	built     bool // the following fields are set
 	stores    bool // some messages can reach a queue or a durable subscription

@@ -223,13 +223,14 @@ type leg struct {
 	matched   string              // if the name of box has wildcards: the pattern of the topic's consumer queues, whose rules apply
 	served    string              // the pattern of the consumer queues of the first virtual topic that the leg passes
 	mirrored  bool                // the leg passes a mirror, so the broker creates its destination, as in ActiveMQ
+	hidden    bool                // the leg passes a destination with disableMessageHistory, or ends at one
 
 	keepsNothing bool // to is a consumer queue that only forwards
 }
 
 // next returns the leg that forwards the messages of l that satisfy c.
 func (l leg) next(to message.Destination, c condition) leg {
-	return leg{to: to, from: cmp.Or(l.named, l.to), condition: both(l.condition, c), mirrored: l.mirrored, served: l.served}
+	return leg{to: to, from: cmp.Or(l.named, l.to), condition: both(l.condition, c), mirrored: l.mirrored, hidden: l.hidden, served: l.served}
 }
 
 // collectsMirrors reports whether l leads from a mirror to a consumer queue with wildcards. The mirror
@@ -278,6 +279,7 @@ type planner struct {
 	path     []message.Destination        // the chain from the first destination to the current one
 	done     map[message.Destination]bool // destinations whose rules were applied; true if without a condition
 	revisits int
+	rejoined bool // a hidden leg has reached a destination whose further legs exist already
 }
 
 // follow adds the legs that continue l, whose destination may be a list.
@@ -307,12 +309,13 @@ func (p *planner) visit(l leg) error {
 	if err := broker.CheckName(p.op, d); err != nil {
 		return err
 	}
-	l.arrives = l.condition
+	l.arrives, l.hidden = l.condition, l.hidden || p.rules.policyHides(d)
 	if p.endsAt(&l) {
 		p.legs = append(p.legs, l)
 		return nil
 	}
 	if all, seen := p.done[d]; all {
+		p.rejoined = p.rejoined || l.hidden && !p.rules.policyHides(d)
 		return nil
 	} else if seen {
 		p.revisits++
@@ -371,7 +374,7 @@ func (p *planner) apply(stage int, l *leg) (passes bool, err error) {
 		if !l.named.IsZero() { // as in ActiveMQ, a mirror sets the header to the queue
 			l.named, from = l.to, l.before
 		}
-		if err := p.visit(leg{to: topic, from: from, condition: l.condition, mirrored: true, served: l.served}); err != nil {
+		if err := p.visit(leg{to: topic, from: from, condition: l.condition, mirrored: true, hidden: l.hidden, served: l.served}); err != nil {
 			return false, err
 		}
 	}
@@ -462,7 +465,11 @@ func (r *router) planRoute(op string, d message.Destination) (*route, []*policy.
 	p := planner{rules: rt.rules, op: op}
 	err := p.follow(leg{to: d})
 	rt.legs, rt.passed, rt.consumerQueues = p.legs, p.passed, p.queues
+	rt.hidesAll = p.rejoined || rt.rules.namesHidden(d)
 	for _, l := range rt.legs {
+		if l.hidden {
+			put(&rt.hiddenEnds, l.to, true)
+		}
 		rt.persistent = rt.persistent || rt.rules.forcesPersistent(l.to)
 		if l.to.Kind == message.Topic {
 			rt.toTopics = append(rt.toTopics, l)

@@ -483,6 +483,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	}
 	d.large = box.useTurn(l, m)
 	d.measure(m)
+	e.Hidden = s.master.arrivedHidden(box.dest, m) // the acknowledgement will not have the message
 	advise := &box.policy().Advise
 	switch {
 	case advise.Consumed: // the advisory needs the message

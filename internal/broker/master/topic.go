@@ -199,8 +199,11 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 	}
 	if v != nil {
 		a = t.lockBuffer(v)
-		defer v.mu.Unlock()
-		v.add(m, from)
+		if v.add(m, from); a == nil {
+			v.mu.Unlock() // the trace may need the registry's lock
+		} else {
+			defer v.mu.Unlock()
+		}
 	}
 	if a == nil {
 		if !enqueued {
@@ -226,12 +229,14 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 
 // publishedIn returns m as the subscribers of the topic d receive it.
 func (ms *master) publishedIn(d message.Destination, m *message.Message) *message.Message {
-	if m.Destination != d {
-		if m = ms.router.copyIn(d, m); m.Destination != d {
-			m = m.RoutedTo(d)
-		}
+	if m.Destination == d {
+		return m
 	}
-	return m
+	c := ms.router.copyIn(d, m)
+	if c.Destination != d {
+		c = c.RoutedTo(d)
+	}
+	return ms.keepHidden(c, m, d)
 }
 
 // listeners returns the non-durable subscriptions. t may be nil.

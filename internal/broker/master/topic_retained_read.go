@@ -69,7 +69,7 @@ func (c *localConn) readRetained(name string, last store.Pos, maxBody int) (brok
 	}
 	m, at, err := c.master.retained.read(c.Ctx, name, maxBody)
 	if m != nil {
-		m = withoutRecordedTopics(m)
+		m = c.master.keepHidden(withoutRecordedTopics(m), m, topic)
 		m.Destination = topic
 	}
 	return broker.Retained{Message: m, Recent: last.Less(at)}, err

@@ -33,9 +33,9 @@ func (t *tracer) init(ms *master) {
 	}
 }
 
-// add appends a record, with the current time if it has none. Nothing is recorded without a place.
+// add appends a record, with the current time if it has none. Nothing is recorded without a place, or of a hidden message.
 func (t *tracer) add(r *trace.Record) {
-	if r.Place == nil {
+	if r.Place == nil || r.Message != nil && t.master.arrivedHidden(r.Place.Destination(), r.Message) {
 		return
 	}
 	if r.At == 0 {

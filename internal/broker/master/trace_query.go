@@ -47,7 +47,8 @@ func (t *tracer) searchHistory(ctx context.Context, q *trace.Query, result *trac
 	ms := t.master
 	found := ms.cfg.History.Search(ctx, q.Search)
 	found.Steps = slices.DeleteFunc(found.Steps, func(s history.Step) bool {
-		return ms.policy(trace.DestinationOf(&s)).Untraced()
+		place := trace.DestinationOf(&s)
+		return ms.policy(place).NoTrace || ms.hides(place, s.Addresses())
 	})
 	result.AddLogged(q, &found, ms.scheduler.ids.format)
 	result.LoggedSince = ms.cfg.History.Status().Since
@@ -132,6 +133,9 @@ func (s *copySearch) consider(header []byte, c trace.StoredCopy) error {
 	}
 	if c.Message = m; c.Destination.IsZero() { // a scheduled message
 		c.Destination = m.Destination
+	}
+	if s.master.hides(c.Destination, m) {
+		return nil
 	}
 	cause, _ := m.Property(propCause)
 	c.DeadLetter, _ = cause.(string)

@@ -128,8 +128,8 @@ func TestTraceCanBeDisabled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, change)
 			r.connect("a").sends(queueNamed("q"), 1, 1)
-			if trace := r.trace("ID:1"); len(trace.Events) != 0 || len(trace.Copies) != 1 {
-				t.Errorf("want no event and one copy, got %+v", trace)
+			if trace := r.trace("ID:1"); len(trace.Events) != 0 || (len(trace.Copies) == 0) != (name == "history") {
+				t.Errorf("want no event, and the copy unless it is hidden, got %+v", trace)
 			}
 		})
 	}

@@ -22,7 +22,7 @@ func (v *Virtual) UncoveredTopic(p *access.Permissions, id *access.Identity, que
 	}
 	for i := range v.Topics {
 		t := &v.Topics[i]
-		for _, topic := range t.topicsOf(queue) {
+		for _, topic := range t.TopicsOf(queue) {
 			if !p.AskAll(id, access.Read, access.Destination{Kind: access.Topic, Name: topic}).Allowed && !t.isNamedFor(p, id, queue) {
 				return topic
 			}
@@ -42,7 +42,7 @@ func (v *Virtual) Exposes(g *access.Guard, queue string) bool {
 
 // IsConsumerQueue reports whether any virtual topic copies its messages to a queue.
 func (v *Virtual) IsConsumerQueue(queue string) bool {
-	return slices.ContainsFunc(v.Topics, func(t VirtualTopic) bool { return len(t.topicsOf(queue)) > 0 })
+	return slices.ContainsFunc(v.Topics, func(t VirtualTopic) bool { return len(t.TopicsOf(queue)) > 0 })
 }
 
 // An UncoveredEntry is a permission entry that lets users create consumer queues for more topics than their grants cover.
@@ -92,8 +92,8 @@ func (v *VirtualTopic) isNamedFor(p *access.Permissions, id *access.Identity, qu
 	})
 }
 
-// topicsOf returns the patterns of the topics whose messages v copies to a queue.
-func (v *VirtualTopic) topicsOf(queue string) (all []string) {
+// TopicsOf returns the patterns of the topics whose messages v copies to a queue.
+func (v *VirtualTopic) TopicsOf(queue string) (all []string) {
 	if IsMigrationQueue(message.Destination{Kind: message.Queue, Name: queue}) || wildcard.IsPattern(queue) && !v.Feeds(queue) {
 		return nil
 	}

@@ -111,6 +111,7 @@ type Entry struct {
 	Inherited   bool // marked as redelivered only because an earlier master or another broker may have delivered it; no delivery has been returned or has failed since
 	Bare        bool // Value lacks the body; see Query.Header
 	Pinned      bool // Expires was cleared; for the caller's use
+	Hidden      bool // the history must omit the delivered message; for the caller's use
 	// FirstInGroup reports that this delivery is the first of its group to this consumer
 	// (JMSXGroupFirstForConsumer). The machine sets it.
 	FirstInGroup bool

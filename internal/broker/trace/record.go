@@ -85,6 +85,9 @@ func Place(d message.Destination, durable *store.Subscription) *Label {
 	return &Label{destination: d, durable: durable}
 }
 
+// Destination returns the destination of a place.
+func (l *Label) Destination() message.Destination { return l.destination }
+
 // Actor returns a label for a client or an operator. See store.Actor for the number.
 func Actor(c Client, number uint64) *Label {
 	return &Label{actor: store.Actor{Client: c, Number: number}}

@@ -149,6 +149,8 @@ func (r *consumedReader) loadHeader(c *candidate) {
 	switch r.read += len(header); {
 	case err != nil || len(header) == 0:
 		c.missing = reasonLost
+	case r.q.hides(c.place, header, &r.headers):
+		c.missing = reasonHidden
 	case !r.selectsHeader(c.place, header):
 		c.excluded = true
 	case c.unnoted:

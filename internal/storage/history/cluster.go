@@ -173,7 +173,8 @@ func (h *History) readAnywhere(ctx context.Context, q *Query) (part, error) {
 		case err != nil || !p.answers(q):
 			silent = append(silent, peer.Name)
 		case p.Gap == nil:
-			p.Messages = slices.DeleteFunc(p.Messages, func(m encoded) bool { return !q.admits(&m.Place) })
+			var headers message.HeaderScanner
+			p.Messages = slices.DeleteFunc(p.Messages, func(m encoded) bool { return !q.admits(&m.Place) || q.hides(&m.Place, m.Header, &headers) })
 			return p, nil
 		case p.Next.before(best.Next):
 			best = p

@@ -24,6 +24,9 @@ type Query struct {
 	Pattern              message.Destination
 	// Admits can rule out some of these places. It may be nil, and other nodes do not learn of it.
 	Admits func(*store.Holder) bool
+	// Hides reports the messages that a policy hides, although their exits do not say so. It gets no body, and precedes
+	// the filters. It may be nil, and other nodes do not learn of it either.
+	Hides func(*store.Holder, *message.Message) bool
 
 	// From and Until select the time of the acknowledgement, by the master's clock. Until is exclusive. A zero
 	// From begins where the history does, and a zero Until ends now.
@@ -44,6 +47,15 @@ type Query struct {
 func (q *Query) limit() int { return min(cmp.Or(max(q.Limit, 0), MaxPage), MaxPage) }
 
 func (q *Query) admits(p *store.Holder) bool { return q.Admits == nil || q.Admits(p) }
+
+// hides applies Hides to a header. Read reports a header that cannot be decoded.
+func (q *Query) hides(p *store.Holder, header []byte, headers *message.HeaderScanner) bool {
+	if q.Hides == nil {
+		return false
+	}
+	m, err := headers.Decode(header)
+	return err == nil && q.Hides(p, m)
+}
 
 // A Filter decides on the messages in the places of a query. Each of its functions is nil if it would accept all.
 type Filter struct {

@@ -65,6 +65,17 @@ type Subject struct {
 	Destination message.Destination
 	Context     message.TraceContext // may be zero
 	Correlated  bool                 // only the correlation id matches
+	Original    message.Destination
+	NoHistory   bool // see message.NoHistory
+}
+
+// Addresses returns a header that has only the fields which say where the message has been.
+func (s *Subject) Addresses() *message.Message {
+	m := &message.Message{Destination: s.Destination, Original: s.Original}
+	if s.NoHistory {
+		m.Blank = message.NoHistory
+	}
+	return m
 }
 
 func compareSteps(a, b Step) int {
@@ -167,7 +178,7 @@ func (s *searcher) identify(r *record) bool {
 		s.More = true
 	} else if selected {
 		traced, _ := message.TraceContextOf(m)
-		ids[id], s.current = true, &Subject{id, m.Destination, traced, correlated}
+		ids[id], s.current = true, &Subject{id, m.Destination, traced, correlated, m.Original, m.Blank&message.NoHistory != 0}
 	}
 	return true
 }
