@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/web"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -160,6 +161,22 @@ func TestRoleAppliesWithinPermissions(t *testing.T) {
 	}
 	if got := do("operator", "GET", "/api/v1/queues/shop.stock/messages", ""); got != 200 {
 		t.Errorf("a user of the console only: got %d", got)
+	}
+}
+
+func TestOnlyAnOperatorReadsConsumedMessages(t *testing.T) {
+	f := withShop(t)
+	do := f.console()
+	const ofQueue = "/api/v1/queues/shop.stock/consumed?text=alice"
+	for _, path := range []string{ofQueue, "/api/v1/subscription/consumed?name=news&client=" + clientID} {
+		if monitor, operator := do("monitor", "GET", path, ""), do("operator", "GET", path, ""); monitor != 403 || operator != 200 {
+			t.Errorf("%s: a monitor gets %d, and an operator %d", path, monitor, operator)
+		}
+	}
+	do("operator", "GET", ofQueue, "")
+	reads := slices.DeleteFunc(f.Changes(), func(c console.Change) bool { return c.Do != "read consumed messages" })
+	if len(reads) != 2 || reads[0].User != "operator" || reads[0].On != "queue://shop.stock" {
+		t.Errorf("the audit log has %+v, want one record for each source", reads)
 	}
 }
 

@@ -18,8 +18,8 @@ var consumedParameters = slices.Concat([]parameter{
 }, browseParameters)
 
 var consumedRoutes = []route{
-	{"GET", "/queues/{name}/consumed", "list the consumed messages of a queue, until a page has no next", model.Monitor, consumedParameters, nil, Messages{}, listConsumed},
-	{"GET", "/subscription/consumed", "list the consumed messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, consumedParameters), nil, Messages{}, listConsumed},
+	{"GET", "/queues/{name}/consumed", "list the consumed messages of a queue, until a page has no next", model.ConsumedRole, consumedParameters, nil, Messages{}, listConsumed},
+	{"GET", "/subscription/consumed", "list the consumed messages of a durable subscription", model.ConsumedRole, slices.Concat(subscriptionParameters, consumedParameters), nil, Messages{}, listConsumed},
 }
 
 func listConsumed(c *call) (any, error) {
@@ -43,6 +43,7 @@ func listConsumed(c *call) (any, error) {
 		}
 		return memory, err
 	})
+	c.s.AuditConsumed((&master.ReplayRequest{Queue: q.Queue, Client: q.Client, Subscription: q.Subscription}).Source(), err)
 	return result(out, err)
 }
 

@@ -89,6 +89,7 @@ type nodeState struct {
 	requests requestIDs
 	now      func() time.Time
 	pauses   sync.Map // queue name to pauseRecord
+	reads    auditedReads
 
 	charts *charts.History
 }

@@ -18,7 +18,7 @@ type Role uint8
 // The roles.
 const (
 	Nobody   Role = iota // no access to the console
-	Monitor              // reads everything
+	Monitor              // reads everything except consumed messages
 	Operator             // also sends, moves and removes messages, pauses queues and changes schedules
 	Admin                // also creates and deletes destinations, closes connections, completes transactions and transfers leadership
 )
