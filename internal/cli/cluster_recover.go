@@ -221,6 +221,7 @@ func (r *recoverRun) printReport(p *recovery.Report) error {
 	if !p.Complete || p.Diverged {
 		fmt.Fprint(r.out, missingSubscriptions)
 	}
+	fmt.Fprint(r.out, endedCredentials)
 	if p.BestStore().IndexDamage != "" {
 		fmt.Fprintln(r.out, "The index of this store is damaged, so earlier messages may be lost too. Prefer an intact store with the same last entry.\n"+
 			"Otherwise keep the other stores. When the new cluster runs, this command sends it all messages of another store, including\n"+

@@ -26,6 +26,10 @@ import (
 // missingSubscriptions is the warning of each command that continues from an earlier state.
 const missingSubscriptions = "any later durable subscriptions are missing and collect nothing: create them again before producers and bridges connect\n"
 
+// endedCredentials is the notice of each command that creates a new cluster from a store.
+const endedCredentials = "the former cluster's generated console password is not valid in the new cluster: run quorate password show for a new one\n" +
+	"users, the security token and certificates come from the configuration: use its current files, so that nothing revoked returns\n"
+
 const salvageAdvice = "after this restore, to list the messages that only a former store may have, run: quorate store salvage DIR --after %v\n"
 
 // A restoreRun holds the options that apply to every kind of backup.
@@ -217,7 +221,7 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 		fmt.Fprintln(out, "this restore does not stop the original cluster; if that cluster is given up, move its stores away, or restore with --replace")
 	}
 	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
-		missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents)
+		missingSubscriptions+endedCredentials, dir, cmp.Or(from.Broker, from.Node), at, contents)
 	return err
 }
 

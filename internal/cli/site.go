@@ -131,7 +131,7 @@ Without --force, it reads the whole store, and also refuses if a file is damaged
 			return err
 		}
 		result.Promoted, result.undoing = true, permanent
-		fmt.Fprint(c.OutOrStdout(), missingSubscriptions)
+		fmt.Fprint(c.OutOrStdout(), missingSubscriptions, endedCredentials)
 		if !*force {
 			fmt.Fprintln(c.OutOrStdout(), "no master of the primary site was reachable; if only the network is down, both sites are serving from now on")
 		}

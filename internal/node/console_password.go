@@ -3,21 +3,27 @@ package node
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker/master"
 	"github.com/quorate/quorate/internal/cluster/replica/membership"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/forward"
 	"github.com/quorate/quorate/internal/console/password"
 	"github.com/quorate/quorate/internal/console/web"
+	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -60,6 +66,9 @@ func (g *generatedLogin) load() {
 	if err != nil {
 		g.n.log.Warn("Cannot read this node's copy of the generated console password: quorate password show replaces it", "error", err)
 	}
+	if err := disk.KeepSecret(vfs.Default, filepath.Join(g.n.cfg.DataDir, password.FileName)); err != nil {
+		g.n.log.Warn("Cannot make this node's files private", "error", err)
+	}
 	g.use(file)
 }
 
@@ -75,9 +84,10 @@ func (g *generatedLogin) use(file password.File) {
 	g.mu.file = file
 }
 
-// published returns the cluster's record. A standby node has none.
+// published returns the cluster's record. A standby node has none. The record in a restored store does not count,
+// because the former cluster may have reset the password later.
 func (g *generatedLogin) published() password.Record {
-	if g.n.store == nil {
+	if g.n.store == nil || master.HasForeignRecords(g.n.store, g.n.recoveryID()) {
 		return password.Record{}
 	}
 	r, err := password.ParseRecord(g.n.store.Record(passwordRecord))
@@ -88,7 +98,31 @@ func (g *generatedLogin) published() password.Record {
 }
 
 // valid returns the passwords that this node accepts.
-func (g *generatedLogin) valid() password.Record { return g.published().Merge(g.file().Known) }
+func (g *generatedLogin) valid() password.Record {
+	return g.published().Merge(g.inThisCluster(g.file()).Known)
+}
+
+// inThisCluster returns the file for this node's cluster. A reused data directory must not open another cluster, not even a
+// restored one, because the file may have missed a reset.
+func (g *generatedLogin) inThisCluster(file password.File) password.File {
+	if g.n.replica == nil {
+		return file
+	}
+	table := g.n.replica.Status().Table
+	if table == nil {
+		return file
+	}
+	id := table.Cluster
+	own := membership.Family(id)
+	if membership.Chosen(id) { // it has the family of the former cluster
+		own = binary.BigEndian.Uint64(id[:8]) ^ binary.BigEndian.Uint64(id[8:])
+	}
+	if file.Cluster != 0 && file.Cluster != own {
+		file.Known = password.Record{}
+	}
+	file.Cluster = own
+	return file
+}
 
 func (g *generatedLogin) accepts(text string) bool { return g.valid().Accepts(text) }
 
@@ -101,15 +135,7 @@ func (g *generatedLogin) update(change func(*password.File)) password.File {
 	g.saving.Lock()
 	defer g.saving.Unlock()
 	old := g.file()
-	next := old
-	if g.n.replica != nil {
-		if table := g.n.replica.Status().Table; table != nil {
-			next.Cluster = membership.Family(table.Cluster)
-		}
-	}
-	if old.Cluster != 0 && next.Cluster != old.Cluster { // a reused data directory must not open another cluster
-		next = password.File{Cluster: next.Cluster}
-	}
+	next := g.inThisCluster(old)
 	next.Known = next.Known.Merge(g.published())
 	change(&next)
 	unchanged := next.Password == old.Password && next.Known.Equal(old.Known)

@@ -111,6 +111,33 @@ func TestGeneratedLoginStaysInItsCluster(t *testing.T) {
 	}
 }
 
+// The former cluster may have reset the password after its store and this node's file were copied.
+func TestRestoreEndsTheGeneratedLogin(t *testing.T) {
+	t.Parallel()
+	n := runPeers(t, 1, World{}, map[string]string{"console": "127.0.0.1:0"})[0]
+	restart := func(between func()) {
+		n.Stop()
+		<-n.Done()
+		between()
+		n.start()
+	}
+	for range 2 { // a restored cluster can be restored again
+		old := n.generate("show")
+		awaitLogin(old, n)
+		restart(func() {})
+		n.awaitReady()
+		awaitLogin(old, n)
+
+		restart(func() { refound(t, n.cfg.Store.Dir) })
+		n.await("it answers", func(console.Status) bool { return true })
+		early := n.admits(old, "/api/v1/me")
+		n.awaitReady()
+		if next := n.generate("show"); early || next.Password == old.Password || n.admits(old, "/api/v1/me") {
+			t.Fatal("the restored node accepts the former password")
+		}
+	}
+}
+
 func TestGeneratedLoginNeedsNoQuorum(t *testing.T) {
 	t.Parallel()
 	names, flags := freeAddresses(t, 3), map[string]string{"console": "127.0.0.1:0"}

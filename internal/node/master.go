@@ -55,6 +55,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*masterRole,
 	n.logLine(logging.Starting, versionPrefix+n.version, n.cfg.BrokerName, n.brokerID())
 	cfg := n.brokerConfig(st.Term)
 	cfg.MasterID, cfg.Gated, cfg.RecoveryID = r.edges.masterID, r.edges.gated, n.recoveryID()
+	cfg.LoginRecord = passwordRecord
 	cfg.MembersUpgraded = func() bool { return membersUpgraded(n.replica.Status()) }
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
 	r.broker = master.New(cfg)

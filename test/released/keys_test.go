@@ -24,7 +24,7 @@ func writeKeys(s *scene) {
 func checkKeys(s *scene) {
 	status, keys := s.status(), s.observed("keys")
 	s.equal("the node has its key", status.Key == keys["own"], !s.node.restored) // a backup has no private key
-	s.equal("the other key is approved", slices.Contains(status.ApprovedKeys, keys["approved"]), true)
+	s.equal("the other key is approved", slices.Contains(status.ApprovedKeys, keys["approved"]), !s.node.restored)
 }
 
 // threeNodes returns a cluster whose nodes admit each other only by their pinned keys.

@@ -83,14 +83,16 @@ func checkLogins(t *testing.T, r recording) {
 			s.asObserved("login", shownLogin(s))
 		})
 	})
-	t.Run("backup", func(t *testing.T) {
-		n, address := r.restoredNode(t), "127.0.0.1:"+strconv.Itoa(must(proc.Ports(1))(t)[0])
+	withConsole := func(t *testing.T, n *node) {
+		address := "127.0.0.1:" + strconv.Itoa(must(proc.Ports(1))(t)[0])
 		n.Args = append(n.Args, "--console", address)
 		n.run(t, func(t *testing.T, n *node) {
 			t.Run("owner", func(t *testing.T) { checkOwner(n.scene(t, inIndex)) })
 			t.Run("password", func(t *testing.T) { checkPasswordHash(n.scene(t, inIndex), address) })
 		})
-	})
+	}
+	t.Run("store without the password's file", func(t *testing.T) { withConsole(t, r.storedNode(t)) })
+	t.Run("backup", func(t *testing.T) { withConsole(t, r.restoredNode(t)) })
 }
 
 func checkOwner(s *scene) {
@@ -100,12 +102,12 @@ func checkOwner(s *scene) {
 	c.consume(id, "for the owner")
 }
 
-// checkPasswordHash logs in at the console of a node that has no passwordFile.
+// checkPasswordHash logs in at the console of a node that has no passwordFile. A restore ends the login.
 func checkPasswordHash(s *scene, address string) {
 	request := must(http.NewRequestWithContext(s.ctx, http.MethodGet, "http://"+address+"/api/v1/cluster", nil))(s)
 	login := s.observed("login")
 	request.SetBasicAuth(login["user"], login["password"])
 	response := must(http.DefaultClient.Do(request))(s)
 	defer response.Body.Close()
-	s.equal("status of the login", response.StatusCode, http.StatusOK)
+	s.equal("the login works", response.StatusCode == http.StatusOK, !s.node.restored)
 }

@@ -89,6 +89,7 @@ type Config struct {
 	TraceBytes   int64            // memory for the message events that the log lacks; 0: 8 MiB; negative: no trace
 	TraceTerm    *trace.Term      // keeps the history after Stop; may be nil
 	RecoveryID   string           // identifies the cluster's last restore, recovery or promotion; empty: there was none
+	LoginRecord  string           // names a cluster record that a new RecoveryID deletes, because it may have been revoked since
 	Stamp        policy.Stamp
 	Force        Persistence
 

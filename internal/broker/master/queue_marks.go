@@ -25,7 +25,14 @@ type deliveryMarks struct {
 	since  wal.Index // see marksRecord; constant during the term
 }
 
-// init reads marksRecord. If the cluster has none yet, the marks count from this term on.
+// HasForeignRecords reports whether the cluster records are still those of the cluster from which this one was
+// restored, recovered or promoted. That ends with the first master. recoveryID is as in Config.
+func HasForeignRecords(s *store.Store, recoveryID string) bool {
+	_, cluster, _ := strings.Cut(s.Record(marksRecord), " ")
+	return cluster != recoveryID
+}
+
+// init reads marksRecord. If the cluster has none yet, the marks count from this term on, and the former cluster's login ends.
 func (d *deliveryMarks) init(ms *master) error {
 	d.master, d.since = ms, math.MaxInt64
 	index, cluster, _ := strings.Cut(ms.cfg.Store.Record(marksRecord), " ")
@@ -34,6 +41,9 @@ func (d *deliveryMarks) init(ms *master) error {
 		return nil
 	}
 	var b store.Batch
+	if name := ms.cfg.LoginRecord; name != "" && cluster != ms.cfg.RecoveryID {
+		b.SetRecord(name, "")
+	}
 	b.SetRecord(marksRecord, strconv.FormatUint(uint64(ms.cfg.Store.TermIndex()), 10)+" "+ms.cfg.RecoveryID)
 	_, err := ms.proposeAndWait(ms.ctx, "begin the delivery marks", &b, nil)
 	return err

@@ -11,6 +11,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -46,18 +48,31 @@ func MakePrivateDir(disk vfs.FS, dir string) error {
 	if err := MakeDir(disk, dir, 0o750); err != nil {
 		return err
 	}
-	info, err := disk.Stat(dir)
-	if err != nil {
-		return fmt.Errorf("read the permissions of a directory: %w", err)
+	return KeepPrivate(disk, dir)
+}
+
+// KeepPrivate closes a directory to the accounts outside the owner's group.
+func KeepPrivate(disk vfs.FS, dir string) error { return restrict(disk, dir, 0o007) }
+
+// KeepSecret leaves only the owner's access to a file, which need not exist.
+func KeepSecret(disk vfs.FS, path string) error { return restrict(disk, path, 0o077) }
+
+// restrict removes permission bits where this process can. The mode stays if the path belongs to another user, or if its
+// file system is read-only or has no modes. A sticky directory, such as /tmp, stays open to the users who share it.
+func restrict(disk vfs.FS, path string, bits fs.FileMode) error {
+	info, err := disk.Stat(path)
+	if err == nil {
+		isInMemory, isShared := info.Sys() == nil, info.Mode()&fs.ModeSticky != 0
+		if isInMemory || isShared || info.Mode()&bits == 0 {
+			return nil
+		}
+		err = os.Chmod(path, info.Mode()&^bits)
 	}
-	if info.Sys() == nil || info.Mode()&0o007 == 0 { // Sys is nil for an in-memory file system
+	harmless := []error{nil, fs.ErrNotExist, fs.ErrPermission, errors.ErrUnsupported, syscall.EROFS}
+	if slices.ContainsFunc(harmless, func(kind error) bool { return errors.Is(err, kind) }) {
 		return nil
 	}
-	// Only the owner can change the mode. A directory that belongs to another user keeps its mode.
-	if err := os.Chmod(dir, info.Mode()&^0o007); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("restrict the permissions of a directory: %w", err)
-	}
-	return nil
+	return fmt.Errorf("restrict the permissions: %w", err)
 }
 
 // Lock is disk.Lock for a command that examines a stopped node's store. If root runs the command,

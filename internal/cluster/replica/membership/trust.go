@@ -99,11 +99,12 @@ func (v *Voucher) statement(cluster [16]byte) []byte {
 }
 
 // Inherited returns the Trust of a cluster that is recovered from a store with the Trust r, which may be nil.
+// It has no key without a voter, because an operator may have withdrawn that approval after the store was copied.
 func (r *Trust) Inherited() *Trust {
 	if r == nil {
 		return nil
 	}
-	return &Trust{Pins: r.Pins, Secret: r.Secret}
+	return &Trust{Pins: slices.DeleteFunc(slices.Clone(r.Pins), func(p Pin) bool { return p.Node == 0 }), Secret: r.Secret}
 }
 
 // Public returns the table without its secret.

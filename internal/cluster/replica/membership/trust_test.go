@@ -51,6 +51,14 @@ func TestVouchers(t *testing.T) {
 	}
 }
 
+func TestRecoveryInheritsNoApproval(t *testing.T) {
+	voter, spare := nodekey.New(nodekey.Seed{1}).Public(), nodekey.New(nodekey.Seed{2}).Public()
+	former := &Trust{Pins: []Pin{{Key: spare}, {Key: voter, Node: 1}}}
+	if next := former.Inherited(); !next.Has(voter) || next.Has(spare) || !former.Has(spare) {
+		t.Errorf("%v becomes %v", former.Pins, next.Pins)
+	}
+}
+
 func TestTrustRoundTrip(t *testing.T) {
 	a := nodekey.New(nodekey.Seed{1})
 	want := closedTable(a)
