@@ -14,10 +14,10 @@ var _ model.Inspector = (*Node)(nil)
 // Inspect implements model.Inspector. It works in every role.
 func (n *Node) Inspect() console.Inspection {
 	cfg, report := n.RunningConfig()
-	keys, _ := filepath.Glob(filepath.Join(cfg.Store.Dir+replica.KeyDir, "*")) // fails only if the directory's name is no valid pattern
+	secrets := append(replica.SecretFiles(n.env.FS, cfg.Store.Dir), filepath.Join(cfg.DataDir, password.FileName))
 	in := console.Inspection{
 		Protections: n.guard.Load().Protections(), Token: cfg.Store.SecurityToken != "", PlainPorts: cfg.PlainPorts(),
-		ExposedSecrets: cfg.ExposedSecrets(append(keys, filepath.Join(cfg.DataDir, password.FileName))...), RoundTrips: n.roundTrips(),
+		ExposedSecrets: cfg.ExposedSecrets(secrets...), RoundTrips: n.roundTrips(),
 		MemoryLimit: cfg.MemoryLimit, Memory: cfg.GrantedMemory(), OpenFilesLimit: n.files.limit, ConnectionLimit: n.files.clients,
 		ClockAhead: n.clock.Ahead().Milliseconds(),
 	}

@@ -170,7 +170,7 @@ func (c *Copy) Replace(ctx context.Context, fsys vfs.FS, dir string) error {
 }
 
 // Vacant creates dir if necessary. It returns an error if dir contains anything except the
-// leftovers of an interrupted restore and lost+found.
+// leftovers of an interrupted restore and lost+found. Otherwise it closes dir to other users.
 func Vacant(fsys vfs.FS, dir string) error {
 	if err := disk.MakeDir(fsys, dir, 0o750); err != nil {
 		return err
@@ -191,7 +191,7 @@ func Vacant(fsys vfs.FS, dir string) error {
 		slices.Sort(names)
 		return fmt.Errorf("%s is not empty (it contains %s): a restore needs an empty directory, so move the contents elsewhere", dir, names[0])
 	}
-	return nil
+	return disk.KeepPrivate(fsys, dir)
 }
 
 func (c *Copy) checkSpace(fsys vfs.FS, dir string) error {

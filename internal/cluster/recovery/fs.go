@@ -91,6 +91,9 @@ func mkdir(disk FS, dir string, perm fs.FileMode) error {
 	return disk.MkdirAll(dir, perm)
 }
 
+// keepPrivate closes an old store to other users. It keeps a copy of the node's key, and no start corrects it again.
+func keepPrivate(fsys FS, dir string) error { return disk.KeepPrivate(fsys, dir) }
+
 // list returns the sorted names in a directory.
 func list(disk FS, dir string) ([]string, error) {
 	names, err := disk.List(dir)

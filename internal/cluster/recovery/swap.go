@@ -67,7 +67,7 @@ func copyStore(disk FS, dir string) (string, error) {
 	if err := mkdir(disk, fresh, 0o700|info.Mode()&0o050); err != nil { // the group gains no access
 		return "", err
 	}
-	if err := setPhase(disk, fresh, phaseCopying); err != nil {
+	if err := errors.Join(keepPrivate(disk, dir), setPhase(disk, fresh, phaseCopying)); err != nil {
 		return "", err
 	}
 	if err := cloneData(disk, dir, fresh); err != nil {

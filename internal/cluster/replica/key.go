@@ -18,6 +18,18 @@ import (
 // another machine. Snapshots and backups have neither.
 const KeyDir = ".key"
 
+// secretFiles are the metadata files with the node's key or the cluster's secret. Only the node's user can read them.
+var secretFiles = []string{fileKey, fileTrust, fileBootstrap}
+
+// SecretFiles returns the paths of the secret files that belong to the store in dir. Some may not exist.
+func SecretFiles(fs vfs.FS, dir string) []string {
+	all := []string{fs.PathJoin(dir+KeyDir, fileKey)}
+	for _, name := range secretFiles {
+		all = append(all, fs.PathJoin(dir, name))
+	}
+	return all
+}
+
 // OpenKey loads or creates the key of a node that has no replica yet, such as a standby node. The caller
 // has locked the store directory dir.
 func OpenKey(fs vfs.FS, dir string, log *slog.Logger) (*nodekey.Key, error) {
@@ -29,6 +41,7 @@ func OpenKey(fs vfs.FS, dir string, log *slog.Logger) (*nodekey.Key, error) {
 // openKey loads or creates this node's key, and writes the copies that are missing or damaged.
 func (n *Node) openKey() error {
 	beside := &Node{cfg: Config{Dir: n.cfg.Dir + KeyDir}, fs: n.fs}
+	n.closeToOthers()
 	inside, err := n.readSeed()
 	if err != nil && !errors.Is(err, errDamaged) {
 		return err
@@ -52,6 +65,18 @@ func (n *Node) openKey() error {
 		return n.saveKey()
 	}
 	return nil
+}
+
+// closeToOthers corrects the modes that an earlier release, a mount point or a copy has given to the store and its secrets.
+// The owner's group keeps its access to the messages, because a package or Kubernetes may have granted that.
+func (n *Node) closeToOthers() {
+	err := disk.KeepPrivate(n.fs, n.cfg.Dir)
+	for _, path := range SecretFiles(n.fs, n.cfg.Dir) {
+		err = errors.Join(err, disk.KeepSecret(n.fs, path))
+	}
+	if err != nil {
+		n.log.Warn("Cannot make this node's files private", "error", err)
+	}
 }
 
 func (n *Node) saveKey() error { return n.writeMeta(fileKey, n.seed[:]) }

@@ -64,7 +64,11 @@ func (n *Node) writeMeta(name string, payload []byte) error {
 }
 
 func (n *Node) writeMetaVersion(name string, version byte, payload []byte) error {
-	if err := disk.ReplaceFile(n.fs, n.cfg.Dir, name, encodeMeta(name, version, payload), diskCategory); err != nil {
+	replace := disk.ReplaceFile
+	if slices.Contains(secretFiles, name) {
+		replace = disk.ReplaceSecret
+	}
+	if err := replace(n.fs, n.cfg.Dir, name, encodeMeta(name, version, payload), diskCategory); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/cluster/replica/membership"
+	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -65,7 +66,11 @@ func TakeFounding(fs vfs.FS, dir, to string) error {
 		path = all[len(all)-1]
 	}
 	copied := &Node{cfg: Config{Dir: to}, fs: fs}
-	if err := vfs.Copy(fs, path, copied.path(fileBootstrap)); err != nil {
+	b, err := readAll(fs, path)
+	if err != nil {
+		return err
+	}
+	if err := disk.ReplaceSecret(fs, to, fileBootstrap, b, diskCategory); err != nil {
 		return err
 	}
 	if _, err := copied.readMeta(fileBootstrap); errors.Is(err, errDamaged) {

@@ -4,8 +4,8 @@
 // in a [Record], so the log, a backup and a standby site do not reveal the password. The file has a record
 // too, and the node merges both in both directions. It therefore needs no quorum to generate or check a password.
 //
-// The record can have several hashes: if no running node has a copy of the password, as after a
-// restore, a node adds another one. A reset begins a new generation, which replaces all earlier passwords.
+// The record can have several hashes: if no running node has a copy of the password, as after the
+// loss of a node, a node adds another one. A reset begins a new generation, which replaces all earlier passwords.
 package password
 
 import (
@@ -21,7 +21,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/base/platform"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -116,15 +117,6 @@ func Load(dir string) (File, error) {
 
 // Save replaces the file in dir. Only the process's user can read it.
 func (s File) Save(dir string) error {
-	f, err := os.CreateTemp(dir, FileName+"-*"+disk.TempSuffix)
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, FileName))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return platform.Sync(dir)
+	text, _ := json.Marshal(s) // cannot fail for numbers and strings
+	return disk.ReplaceSecret(vfs.Default, dir, FileName, append(text, '\n'), vfs.WriteCategoryUnspecified)
 }
