@@ -85,5 +85,6 @@ func (c *Caller) UserRecord() string {
 	return c.Principal.Load().User.Record()
 }
 
-// Migrates reports whether the connection's id is that of a migration or an import. Any client can choose such an id.
+// Migrates reports whether the connection's id is that of a migration or an import. The master refuses such an id
+// unless the user may migrate.
 func (c *Caller) Migrates() bool { return strings.HasPrefix(c.info.ID, MigrationConnPrefix) }

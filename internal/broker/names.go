@@ -67,8 +67,8 @@ func IsRequest(d message.Destination) bool {
 // MigrationClient is the client id of package migrate, and the broker id with which it asks for the durable subscriptions.
 const MigrationClient = "quorate-migrate"
 
-// MigrationConnPrefix begins the connection ids of package migrate. It prevents mistakes, and is no
-// permission.
+// MigrationConnPrefix begins the connection ids of package migrate. Only a user who may write to
+// access.MigrationQueue can connect with it.
 const MigrationConnPrefix = "ID:quorate-migrate-"
 
 // OnlyTemporary reports whether d is a temporary destination, or a list of them.

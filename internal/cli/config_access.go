@@ -67,11 +67,11 @@ func bridgeNotes(cfg *config.Config) (notes []string) {
 		n := &cfg.Networks[i]
 		id := g.Resume(g.RecordOfClaim(n.User))
 		if id == nil || g.Check(id, access.Write, grant) != nil {
-			notes = append(notes, fmt.Sprintf("the network connector %s cannot start unless its user %s has write on %s", n.Name, cmp.Or(n.User, "anonymous"), grant))
+			notes = append(notes, fmt.Sprintf("the network connector %s cannot start unless its user %s has write on %s, from an entry that names this queue", n.Name, cmp.Or(n.User, "anonymous"), grant))
 		}
 	}
 	if names := lacking(g, g.Users(g.Permissions.Groups()...), access.Write, grant); names != "" {
-		notes = append(notes, fmt.Sprintf("another broker's bridge cannot log in as %s: that needs write on %s", names, grant))
+		notes = append(notes, fmt.Sprintf("another broker's bridge cannot log in as %s: that needs write on %s, from an entry that names this queue", names, grant))
 	}
 	return notes
 }

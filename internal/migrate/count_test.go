@@ -47,6 +47,7 @@ func TestUnreadableQueueDoesNotStopTheOthers(t *testing.T) {
 		{Kind: access.Topic, Pattern: ">", Read: all, Write: all, Admin: all},
 		{Kind: access.Queue, Pattern: ">", Write: all, Admin: all},
 		{Kind: access.Queue, Pattern: "open", Read: all},
+		{Kind: access.Queue, Pattern: Records + ".>", Write: all},
 	}}}
 	from, to := start(t, master.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, master.Config{Name: "new"})
 	from.User, from.Password = "app", "pw"

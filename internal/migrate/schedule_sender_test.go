@@ -3,6 +3,7 @@ package migrate
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -90,8 +91,8 @@ func TestJobOfRemovedUserIsSalvagedOnlyOnRequest(t *testing.T) {
 }
 
 func TestMessageStaysUnlessItKeepsItsOrigin(t *testing.T) {
-	users, all := access.NewUsers(), []string{"all"}
-	users.Add("admin", "pw", "all")
+	users, all := access.NewUsers(), []string{"admins"}
+	users.Add("admin", "pw", "admins")
 	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
 		{Kind: access.Queue, Pattern: ">", Read: all, Write: all, Admin: all},
 		{Kind: access.Topic, Pattern: "ActiveMQ.>", Read: all, Write: all, Admin: all},
@@ -109,6 +110,19 @@ func TestMessageStaysUnlessItKeepsItsOrigin(t *testing.T) {
 	}
 }
 
+func TestApplicationCannotMigrate(t *testing.T) {
+	users, apps := access.NewUsers(), []string{"apps"}
+	users.Add("app", "pw", "apps")
+	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Default: &access.Entry{Read: apps, Write: apps, Admin: apps}}}
+	from, to := start(t, master.Config{Name: "old"}), start(t, master.Config{Name: "new", Access: func() *access.Guard { return guard }})
+	to.User, to.Password = "app", "pw"
+	from.send(text(queue("q"), "1"))
+	_, err := Run(testContext(t), Options{From: from.Broker, To: to.Broker})
+	if err == nil || !strings.Contains(err.Error(), "write on: queue://"+Records) || len(from.drain("q")) != 1 {
+		t.Errorf("got %v, want the missing permission and no change", err)
+	}
+}
+
 func TestDeniedRemovalStrandsNoJob(t *testing.T) {
 	users, root, all := access.NewUsers(), []string{"root"}, []string{"root", "mover"}
 	users.Add("root", "pw", "root")
@@ -116,6 +130,7 @@ func TestDeniedRemovalStrandsNoJob(t *testing.T) {
 	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
 		{Kind: access.Queue, Pattern: ">", Read: all, Write: all, Admin: root},
 		{Kind: access.Queue, Pattern: "open", Admin: all},
+		{Kind: access.Queue, Pattern: Records + ".>", Write: all},
 		{Kind: access.Topic, Pattern: ">", Read: all, Write: all, Admin: all},
 	}}}
 	from, to := start(t, master.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, master.Config{Name: "new"})

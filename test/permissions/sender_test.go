@@ -147,6 +147,7 @@ func TestMigrationKeepsTheUserProperty(t *testing.T) {
 				g.Permissions.Entries = append(g.Permissions.Entries,
 					access.Entry{Kind: kind, Pattern: ">", Read: public, Write: public}, access.Entry{Kind: kind, Pattern: pattern, Admin: public})
 			}
+			g.Permissions.Entries = append(g.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: access.MigrationQueue, Write: public})
 			f.guard.Store(g)
 			conn, err := f.Broker.Connect(broker.ConnInfo{ID: broker.MigrationConnPrefix + "1", User: "ann", Password: password}, solo.Idle{})
 			f.must(err)

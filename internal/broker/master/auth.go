@@ -131,14 +131,7 @@ func (a *authorizer) isUser(record string) bool {
 	return !a.enabled() || a.Principal.Load().User.Matches(record) || record == byClaim+broker.Clip(a.Info().User)
 }
 
-func (a *authorizer) mayMigrate() error {
-	return a.may(access.Write, message.Destination{Kind: message.Queue, Name: "Quorate.Migration"})
-}
-
-// isPermittedMigration guards a migration's precedence over other consumers, because any client can choose its connection id.
-func (a *authorizer) isPermittedMigration() bool { return a.Migrates() && a.mayMigrate() == nil }
-
 // isOutsider reports whether the caller must not disturb an MQTT session; see creator.
 func (a *authorizer) isOutsider() bool {
-	return !usesSessions(a.Info()) && a.Info().Via == "" && !a.isPermittedMigration()
+	return !usesSessions(a.Info()) && a.Info().Via == "" && !a.Migrates()
 }

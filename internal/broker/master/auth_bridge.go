@@ -7,25 +7,33 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
 // mayBridge checks that the user may act for the clients of another broker.
-func (a *authorizer) mayBridge() error {
-	err := a.may(access.Write, message.Destination{Kind: message.Queue, Name: access.BridgeQueue})
+func (a *authorizer) mayBridge() error { return a.mayActAs("a bridge", access.BridgeQueue) }
+
+// mayMigrate checks that the user may store and take messages for other users.
+func (a *authorizer) mayMigrate() error { return a.mayActAs("a migration", access.MigrationQueue) }
+
+func (a *authorizer) mayActAs(role, queue string) error {
+	err := a.may(access.Write, asQueue(queue))
 	if broker.KindOf(err) != broker.KindSecurity {
 		return err
 	}
-	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to act as a bridge, which needs write on: queue://%s", a.Info().User, access.BridgeQueue)
+	return broker.ActiveMQError(broker.KindSecurity, "User %s is not authorized to act as %s, which needs write on: queue://%s, from an entry that names this queue", a.Info().User, role, queue)
 }
 
-// mayConnectAsBridge is mayBridge if the client claims to be another broker.
-func (a *authorizer) mayConnectAsBridge() error {
-	if a.Info().Via == "" {
-		return nil
+// mayConnectAsClaimed checks a client that claims to be another broker, or that has the connection id of a migration. All
+// other code can therefore trust these claims.
+func (a *authorizer) mayConnectAsClaimed() (err error) {
+	if a.Info().Via != "" {
+		err = a.mayBridge()
 	}
-	return a.mayBridge()
+	if err == nil && a.Migrates() {
+		err = a.mayMigrate()
+	}
+	return err
 }
 
 // mayNameTemp checks that the user may choose the name of a temporary destination. An OpenWire client begins the name

@@ -56,7 +56,7 @@ func (a *authorizer) mayReturn(m *message.Message, from *localConn) error {
 // checkMovedOrigin refuses a migration's message that would lose its origin to stripForgedOrigin. A retry needs that origin,
 // and so does the topic of an MQTT subscriber.
 func (a *authorizer) checkMovedOrigin(m *message.Message, from *localConn) error {
-	if m.Original.IsZero() || !a.enabled() || !a.isPermittedMigration() {
+	if m.Original.IsZero() || !a.enabled() || !a.Migrates() {
 		return nil
 	}
 	err := a.mayReturn(m, from)

@@ -238,7 +238,7 @@ func (s *jobSender) refuses(ctx context.Context, ms *master, m *message.Message)
 
 // checkFormerOwner refuses a salvaged job that its sender may no longer send, because the salvage's user becomes its owner.
 func (a *authorizer) checkFormerOwner(m *message.Message) error {
-	if _, salvaged := m.Property(propOwner); !salvaged || !a.isPermittedMigration() {
+	if _, salvaged := m.Property(propOwner); !salvaged || !a.Migrates() {
 		return nil
 	}
 	var sender jobSender

@@ -138,7 +138,7 @@ func (a *authorizer) mayAddToSession(client string, ofMQTT bool) error {
 		return err
 	}
 	all := message.Destination{Kind: message.Topic, Name: ">"}
-	if err = a.mayAll(access.Read, all); err == nil && ofMQTT && !a.isPermittedMigration() {
+	if err = a.mayAll(access.Read, all); err == nil && ofMQTT && !a.Migrates() {
 		err = a.mayAll(access.Create, all)
 	}
 	if err != nil {

@@ -101,7 +101,7 @@ func (c *localConn) refreshPrincipal() {
 	if !c.ReplacePrincipal() {
 		return
 	}
-	if err := cmp.Or(c.recheckTransactions(), c.auth().mayConnectAsBridge()); err != nil { // first, because closing a connection does not stop a commit
+	if err := cmp.Or(c.recheckTransactions(), c.auth().mayConnectAsClaimed()); err != nil { // first, because closing a connection does not stop a commit
 		c.CloseUnauthorized(err)
 		return
 	}

@@ -124,7 +124,7 @@ func (t *connTable) connect(info broker.ConnInfo, p *broker.Principal, out broke
 
 // enter adds c to the table. It first closes the connections that c replaces.
 func (t *connTable) enter(c *localConn) error {
-	if err := c.auth().mayConnectAsBridge(); err != nil {
+	if err := c.auth().mayConnectAsClaimed(); err != nil {
 		return err
 	}
 	if err := c.auth().mayUseClientID(); err != nil {

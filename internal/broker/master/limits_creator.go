@@ -79,7 +79,7 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 		if d.Kind != message.Queue && d.Kind != message.Topic {
 			continue
 		}
-		if c.auth().isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips sessions.checkQueue, but the due message does not
+		if c.Migrates() && session.IsQueue(d.Name) { // a migration skips sessions.checkQueue, but the due message does not
 			continue
 		}
 		// The scheduler handles other errors when the message is due.

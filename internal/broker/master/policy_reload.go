@@ -247,7 +247,7 @@ func (s *shard) reconfigure(bounded []*mailbox, rescan bool) {
 // rank returns the precedence of a consumer under the current policy of its mailbox.
 func (l *source) rank() (exclusive bool, priority int) {
 	p := l.box.policy()
-	if l.sub.spec.Priority == math.MaxInt8 && l.sub.conn.auth().isPermittedMigration() { // an import takes back the messages that an XA branch has consumed
+	if l.sub.spec.Priority == math.MaxInt8 && l.sub.conn.Migrates() { // an import takes back the messages that an XA branch has consumed
 		return p.AllExclusive || slices.ContainsFunc(l.box.consumers(), func(o *source) bool { return o.sub.spec.Exclusive }), math.MaxInt
 	}
 	if p.UseConsumerPriority {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -46,8 +47,8 @@ func TestTopicDemandListsWiderSubscribers(t *testing.T) {
 	}
 }
 
-// A shared subscription gives its creator the client id in its name, so a connection id must not be enough.
-func TestOnlyAMigrationNamesASharedSubscription(t *testing.T) {
+// A migration may name a shared subscription, among other powers, so a connection id must not be enough.
+func TestConnectionIDOfAMigrationNeedsItsPermission(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
 		p := c.Access().Permissions
@@ -55,8 +56,10 @@ func TestOnlyAMigrationNamesASharedSubscription(t *testing.T) {
 	})
 	for user, want := range map[string]bool{"ra": false, "root": true} {
 		c, err := r.b.Connect(broker.ConnInfo{ID: broker.MigrationConnPrefix + user, ClientID: broker.SharedPrefix + user, User: user, Password: "pw"}, &client{t: t, closed: make(chan error, 1)})
-		r.must(err)
-		if _, err := c.Subscribe(broker.Spec{Destination: topicNamed("t.t"), DurableName: "s"}); (err == nil) != want {
+		if want {
+			r.must(err)
+			r.must(errorOf(c.Subscribe(broker.Spec{Destination: topicNamed("t.t"), DurableName: "s"})))
+		} else if broker.KindOf(err) != broker.KindSecurity || !strings.Contains(err.Error(), "write on: queue://Quorate.Migration") {
 			t.Errorf("%s: %v", user, err)
 		}
 	}
@@ -76,7 +79,8 @@ func TestOnlyAMigrationOvertakesOtherConsumers(t *testing.T) {
 				owner.subscribe(broker.Spec{Destination: q, Exclusive: awaited == 0})
 				tool := &client{t: t, got: make(chan *broker.Delivery, 1), closed: make(chan error, 1)}
 				var err error
-				tool.c, err = r.b.Connect(broker.ConnInfo{ID: broker.MigrationConnPrefix, User: user, Password: "pw"}, tool)
+				id := map[string]string{"ra": "ID:application", "root": broker.MigrationConnPrefix}[user]
+				tool.c, err = r.b.Connect(broker.ConnInfo{ID: id, User: user, Password: "pw"}, tool)
 				r.must(err)
 				tool.subscribe(broker.Spec{Destination: q, Priority: 127})
 				if owner.sends(q, 1, 1); user == "root" {

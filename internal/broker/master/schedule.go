@@ -62,7 +62,7 @@ func (c *localConn) attachSchedule(s *outgoing, plan *schedule.Plan) error {
 	if err := c.auth().checkFormerOwner(s.msg); err != nil {
 		return err
 	}
-	if s.msg = c.withOwner(s.msg); c.auth().isPermittedMigration() {
+	if s.msg = c.withOwner(s.msg); c.Migrates() {
 		ms.scheduler.markImported(s.msg, *plan)
 		if err := ms.scheduler.ids.prepareForMigratedJobs(); err != nil {
 			return err

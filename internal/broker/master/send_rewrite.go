@@ -39,14 +39,14 @@ func (c *localConn) keepsUserProperty(m *message.Message) bool {
 	if _, has := m.Property(broker.PropUserID); !has || m.UserID != "" {
 		return false
 	}
-	// mayMigrate would admit every user who may write to all queues.
+	// A migration may be limited to the destinations of one team.
 	return c.auth().mayAll(access.Create, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
 }
 
 // assignedUserID returns the JMSXUserID of the connection's messages. A bridge or a migration cannot
 // pass on the value of another broker, because ActiveMQ lets its clients choose that value.
 func (c *localConn) assignedUserID() string {
-	if !c.master.cfg.UserIDs || c.auth().isPermittedMigration() { // consumers must not take the administrator for the sender
+	if !c.master.cfg.UserIDs || c.Migrates() { // consumers must not take the administrator for the sender
 		return ""
 	}
 	return c.UserID()

@@ -225,15 +225,10 @@ func (s *subscription) admitDurable(want *store.Subscription, held, old *charge)
 		return nil
 	}
 	c := s.conn
-	if s.spec.Group == "" && broker.IsShared(want) && c.Migrates() { // any client can choose the connection id of a migration
-		if err := c.auth().mayMigrate(); err != nil {
-			return err
-		}
-	}
 	if err := c.auth().mayAddDurable(want); err != nil {
 		return err
 	}
-	if !usesSessions(c.Info()) && c.Info().Protocol != internalProtocol && !c.auth().isPermittedMigration() { // these continue a stored one
+	if !usesSessions(c.Info()) && c.Info().Protocol != internalProtocol && !c.Migrates() { // these continue a stored one
 		if err := c.master.sessions.checkName("subscribe", want); err != nil {
 			return err
 		}

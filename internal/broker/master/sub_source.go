@@ -70,7 +70,7 @@ func (s *subscription) attach(l *source) bool {
 		l.box.open().Add(l.consumer)
 		l.added = true
 		l.box.noteConsumer(l)
-		if s.conn.auth().isPermittedMigration() { // it would take a delayed dispatch for an empty queue
+		if s.conn.Migrates() { // it would take a delayed dispatch for an empty queue
 			l.box.machine.RestoreStarted()
 		}
 	}})

@@ -275,10 +275,13 @@ func withReason(earlier, err error) error {
 }
 
 // groupRoles maps the groups of broker users to console roles. Other groups grant no role.
-var groupRoles = map[string]model.Role{
-	"admin": model.Admin, "admins": model.Admin, "administrators": model.Admin,
-	"operator": model.Operator, "operators": model.Operator, "monitor": model.Monitor, "monitors": model.Monitor,
-}
+var groupRoles = func() map[string]model.Role {
+	all := map[string]model.Role{"operator": model.Operator, "operators": model.Operator, "monitor": model.Monitor, "monitors": model.Monitor}
+	for _, group := range access.AdminGroups {
+		all[group] = model.Admin
+	}
+	return all
+}()
 
 // realmRoles maps the roles of the console's own users to console roles. It extends groupRoles.
 var realmRoles = func() map[string]model.Role {

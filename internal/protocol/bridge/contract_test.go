@@ -56,7 +56,8 @@ func TestUsersWithTheSameMessageID(t *testing.T) {
 		users.Add(name, name, name)
 	}
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
-		{Kind: access.Queue, Pattern: ">", Read: []string{"net"}, Write: []string{"*"}, Admin: []string{"net"}}}}}
+		{Kind: access.Queue, Pattern: ">", Read: []string{"net"}, Write: []string{"*"}, Admin: []string{"net"}},
+		{Kind: access.Queue, Pattern: access.BridgeQueue, Write: []string{"*"}}}}}
 	a, b, c := startWith(t, master.Config{Name: "a", Access: func() *access.Guard { return g }}, 0), start(t, "b"), start(t, "c")
 	ann, err := a.Broker.Connect(broker.ConnInfo{User: "ann", Password: "ann"}, nil)
 	if err != nil {

@@ -124,7 +124,7 @@ func (p *Permissions) Ask(id *Identity, right Right, d Destination) Answer {
 	}
 	all := p.matching(d)
 	for _, e := range all {
-		if e.allows(id, right) {
+		if e.allows(id, right) && !e.withholds(id, right, d) {
 			return Answer{true, e.At}
 		}
 	}

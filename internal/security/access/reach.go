@@ -5,10 +5,6 @@ import (
 	"slices"
 )
 
-// BridgeQueue is the queue on which a user needs the write permission to act as a network bridge. The queue need not exist.
-// An advisory topic would not do, because ActiveMQ needs permissions on those for every user.
-const BridgeQueue = "Quorate.Bridge"
-
 // AllowsEverywhere reports whether id has the permissions on all queues and all topics.
 func (g *Guard) AllowsEverywhere(id *Identity, rights ...Right) bool {
 	for _, right := range rights {
