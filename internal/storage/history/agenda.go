@@ -55,8 +55,10 @@ func TurnOff(fsys vfs.FS, dir string) error {
 func (a *agenda) encode() ([]byte, error) {
 	var b bytes.Buffer
 	err := gob.NewEncoder(&b).Encode(a)
-	return binary.LittleEndian.AppendUint32(b.Bytes(), checksum(b.Bytes())), err
+	return withChecksum(b.Bytes()), err
 }
+
+func withChecksum(b []byte) []byte { return binary.LittleEndian.AppendUint32(b, checksum(b)) }
 
 func decodeAgenda(data []byte) (agenda, error) {
 	a, end := agenda{Erasures: newErasures()}, len(data)-4

@@ -3,6 +3,7 @@ package history
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/internal/storage/store"
@@ -112,7 +113,7 @@ func (r *consumedReader) locateIn(from *block, last wal.Index, wanted map[copyID
 		if c == nil {
 			continue
 		}
-		if c.missing, c.excluded = "", s.erased && r.q.Remains || !r.mayHaveKey(&s.record); c.excluded {
+		if c.missing, c.excluded = "", s.isErased() && r.q.Remains || !r.mayHaveKey(&s.record); c.excluded {
 			continue
 		}
 		c.sender, c.header, c.body = bytes.Clone(s.actor), s.header, s.body
@@ -147,6 +148,8 @@ func (r *consumedReader) shorten(b *batch) {
 func (r *consumedReader) loadHeader(c *candidate) {
 	header, err := r.bytes(c.header)
 	switch r.read += len(header); {
+	case errors.Is(err, errPruned) && r.q.Remains:
+		c.excluded = true
 	case err != nil || len(header) == 0:
 		c.missing = reasonLost
 	case r.q.hides(c.place, header, &r.headers):

@@ -147,7 +147,7 @@ type record struct {
 	reason uint8
 	hidden bool
 	cause  []byte
-	erased bool // the reason is reasonErased, or will be after the next pruning
+	mark   uint8 // the mark that has replaced the reason, or that the next pruning will put there; 0 if there is none
 
 	place               *store.Holder
 	pos                 store.Pos
@@ -169,6 +169,19 @@ func (r *record) copyID() copyID {
 	}
 	return copyID{r.place.Home, r.pos.Seq}
 }
+
+// idKey returns the key of the message's id, or 0 if the record has no keys.
+func (r *record) idKey() uint32 {
+	if len(r.keys) < keySize {
+		return 0
+	}
+	return binary.LittleEndian.Uint32(r.keys)
+}
+
+func (r *record) isErased() bool { return r.mark != 0 }
+
+// isMarked reports whether the index file has the mark of a record.
+func (r *record) isMarked() bool { return r.reason >= markUnsearched }
 
 // mayContinue reports whether an arrival or a job can have an earlier station. A plain send has its body in its own entry.
 func (r *record) mayContinue() bool {
@@ -250,7 +263,9 @@ func (s *scanner) next() bool {
 			if !s.readEvent() || in.Bad {
 				return false
 			}
-			s.erased = s.reason == reasonErased || s.erasures.cover(&s.record)
+			if s.mark = s.erasures.markOf(&s.record); s.isMarked() {
+				s.mark = max(s.mark, s.reason)
+			}
 			return true
 		}
 	}

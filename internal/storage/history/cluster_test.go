@@ -23,7 +23,7 @@ import (
 
 // A cluster applies each batch to the logs and stores of its running nodes. The first node proposes.
 type cluster struct {
-	t       *testing.T
+	t       testing.TB
 	nodes   []*node
 	now     time.Time
 	serving sync.WaitGroup

@@ -24,10 +24,11 @@ const (
 
 // Why a message is missing.
 const (
-	reasonLost    = "they were sent in a part of the history that no node has"
-	reasonExpired = "they are older than usage.history"
-	reasonUnnoted = "they left before all nodes were upgraded, so the log does not say whether they were consumed"
-	reasonHidden  = "the policy disableMessageHistory has excluded them"
+	reasonLost       = "they were sent in a part of the history that no node has"
+	reasonExpired    = "they are older than usage.history"
+	reasonUnnoted    = "they left before all nodes were upgraded, so the log does not say whether they were consumed"
+	reasonUnsearched = "they were erased unseen, because no node that had them was running during an erasure"
+	reasonHidden     = "the policy disableMessageHistory has excluded them"
 )
 
 // A part is one node's answer to a Query. It has a gap only if that begins at the query's cursor, so that the
@@ -167,7 +168,7 @@ func (r *consumedReader) collectBlock(from *block, b *batch, n int) bool {
 // wants reports whether an event may be one that the query asks for.
 func (r *consumedReader) wants(e *record) bool {
 	switch {
-	case e.erased:
+	case e.isErased() && (e.mark == markErased || r.q.Remains):
 		return false
 	case r.byArrival: // an exit has the header if the arrival is missing
 		stray := e.kind == store.Left && e.header.Size > 0 && r.blockOf(e.arrived) == nil
@@ -175,7 +176,7 @@ func (r *consumedReader) wants(e *record) bool {
 	case e.kind != store.Left || !r.concerns(e.at, e.at):
 		return false
 	}
-	mayBeConsumed := e.reason == store.ReasonConsumed || e.reason == 0
+	mayBeConsumed := e.reason == store.ReasonConsumed || e.reason == 0 || e.mark == markUnsearched
 	return (mayBeConsumed || r.q.Remains) && r.isPlace(e.place)
 }
 
@@ -213,6 +214,8 @@ func (r *consumedReader) candidateOf(e *record) (c candidate, selected bool) {
 	case e.isArrival():
 		c.arrived = e.entry
 		return c, r.mayHaveKey(e)
+	case e.mark == markUnsearched:
+		c.missing = reasonUnsearched
 	case e.hidden && !r.q.Remains:
 		c.missing = reasonHidden
 	case e.at < r.expiredBefore && !r.q.Remains:

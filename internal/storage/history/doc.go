@@ -5,9 +5,10 @@
 //
 // # Files
 //
-//	00000000000a3c01.seg                a link to the log segment that begins with this entry
+//	00000000000a3c01.seg                a link to the log segment that begins with this entry, or its extract
 //	00000000000a3f77.idx                the index from this entry to the end of the store's generation
 //	00000000000a3f77-1700000000000.done empty; at this time, no message of that index file was pending
+//	AGENDA                              the erasures that the other files do not reflect yet; see agenda
 //
 // An index file is a series of blocks. Each covers whole entries, and can be read without the others. The first block
 // covers none, and lists the actors that later entries may refer to. Fixed-size integers are little-endian:
@@ -34,4 +35,8 @@
 //	uploaded   whole, part
 //
 // The keys are the CRC-32C of each of the message's names. A header or a body is either a place in the log, or the bytes themselves.
+// The reasons 254 and 255 mark the records of erased and pruned messages.
+//
+// An extract is a series of blocks too. The first covers no entry, and has a hash of the list of pieces in place of its latest
+// time. A record of the others is one piece: the distance from the block's first entry, the offset in that entry, and the bytes.
 package history

@@ -10,8 +10,14 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// reasonErased replaces the reason of an erased exit, and that of an arrival whose bytes the history has given up.
-const reasonErased = 0xff
+// These marks replace the reason of a record.
+const (
+	// markErased is for an erased exit, and for an arrival or a job whose bytes the history has given up.
+	markErased = 0xff
+	// markUnsearched is for an acknowledgement in a period that was erased as a whole, because this node could not be
+	// searched. The message may be innocent, so a read reports it as missing.
+	markUnsearched = 0xfe
+)
 
 // erasures has the erasures that the index files may not reflect yet. Its fields are exported for the agenda's file.
 type erasures struct {
@@ -72,28 +78,38 @@ func (x *erasures) from(first wal.Index) *erasures {
 	return rest
 }
 
-// cover reports whether the copy or the job of an event is erased. A Past covers only exits, because only they prove that
-// a message was not pending at the time of the erasure. x may be nil.
-func (x *erasures) cover(e *record) bool {
+// markOf returns the mark of an event whose copy or job is erased, or else 0. A Past covers only exits, because only they
+// prove that a message was not pending at the time of the erasure. x may be nil.
+func (x *erasures) markOf(e *record) (mark uint8) {
 	if x == nil || e.kind == store.Uploaded {
-		return false
+		return 0
 	}
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if e.kind != store.Emptied {
 		if key, bit := wordOf(e.copyID()); x.Copies[key].Bits&bit != 0 {
-			return true
+			return markErased
 		}
 	}
 	if e.kind != store.Left && e.kind != store.Emptied {
-		return false
+		return 0
 	}
 	name := e.place.Name
 	if sub := e.place.Subscription; sub != nil {
 		name = sub.Name
 	}
-	covers := func(p erasedPast) bool { return p.covers(e) }
-	return slices.ContainsFunc(x.Pasts[name], covers) || slices.ContainsFunc(x.Pasts[""], covers)
+	for _, pasts := range [...][]erasedPast{x.Pasts[name], x.Pasts[""]} {
+		for i := range pasts {
+			switch p := &pasts[i]; {
+			case !p.covers(e):
+			case p.First == 0 || e.reason != store.ReasonConsumed:
+				return markErased
+			default:
+				mark = markUnsearched
+			}
+		}
+	}
+	return mark
 }
 
 func (p *erasedPast) covers(exit *record) bool {

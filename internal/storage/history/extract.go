@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/fnv"
 	"io"
 	"io/fs"
@@ -21,11 +22,15 @@ import (
 type extract struct {
 	file    vfs.File
 	blocks  []*block
+	beyond  error  // for a piece after the blocks
 	current *block // the last one that was read
 	records []byte // of current
 	passed  piece  // the last one that was found in current
 	rest    []byte // the records after it
 }
+
+// errPruned is the error for a piece that an extract lacks. The index locates such pieces until the pruning has reached it.
+var errPruned = fmt.Errorf("%w any more", errNotKept)
 
 // A piece locates a header, a body or a part of an upload in the log.
 type piece struct {
@@ -74,20 +79,21 @@ func (h *History) openExtract(s *segment) (*extract, error) {
 	h.mu.Unlock()
 	if len(blocks) == 0 || blocks[0].until != head.until {
 		var size int64
-		if blocks, size = blocksIn(f, s.first); endOf(blocks) == size { // a failed read is not remembered
-			h.mu.Lock()
-			s.blocks = blocks
-			h.mu.Unlock()
+		if blocks, size = blocksIn(f, s.first); endOf(blocks) != size {
+			return &extract{file: f, blocks: blocks, beyond: errDamaged}, nil
 		}
+		h.mu.Lock()
+		s.blocks = blocks
+		h.mu.Unlock()
 	}
-	return &extract{file: f, blocks: blocks}, nil
+	return &extract{file: f, blocks: blocks, beyond: errPruned}, nil
 }
 
 // read returns the bytes of a piece. The caller must not modify them.
 func (x *extract) read(p piece) ([]byte, error) {
 	k := sort.Search(len(x.blocks), func(k int) bool { return x.blocks[k].last >= p.entry })
 	if k == len(x.blocks) {
-		return nil, errNotKept
+		return nil, x.beyond
 	}
 	if b := x.blocks[k]; b != x.current {
 		records, err := b.readFrom(x.file)
@@ -101,7 +107,7 @@ func (x *extract) read(p piece) ([]byte, error) {
 	}
 	data, rest := findPiece(x.rest, x.current.first, p)
 	if x.passed, x.rest = p, rest; data == nil {
-		return nil, errNotKept
+		return nil, errPruned
 	}
 	return data, nil
 }

@@ -242,7 +242,7 @@ func TestFilesStayWhileTheirMessagesArePending(t *testing.T) {
 	n.open()
 	n.wait(5)
 	n.want(Query{From: c.now.Add(-24 * time.Hour)}, "")
-	if files := n.files(""); len(files) > 2 {
+	if files := append(n.files(".seg"), n.files(".idx")...); len(files)+len(n.files(".done")) > 2 {
 		t.Errorf("the expired history has %q", files)
 	}
 }

@@ -34,6 +34,7 @@ type pruner struct {
 	segments []prunedSegment
 	uploads  map[piece]bool     // the large bodies that are wanted, without their sizes
 	touched  map[wal.Index]bool // the index files to rewrite
+	events   []record           // a buffer for one block
 }
 
 // A prunedSegment is a segment that the log has dropped.
@@ -182,13 +183,12 @@ func (p *pruner) want(s store.Span) {
 
 // walk visits the blocks from the newest on, and finishes each segment that it has left.
 func (p *pruner) walk(ctx context.Context) error {
-	var events []record
 	for k, b := range slices.Backward(p.blocks) {
 		s, err := p.scan(b)
 		switch {
 		case err == nil:
-			events = p.visitExits(s, b, events[:0])
-			err = p.visitArrivals(ctx, events, b)
+			p.events = p.visitExits(s, b, p.events[:0])
+			err = p.visitArrivals(ctx, p.events, b)
 		case isLoss(err):
 			p.lack(stretch{b.first, b.last})
 			p.touched[b.file], err = p.touched[b.file] || b.size > 0, nil

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -35,22 +34,20 @@ func (s copySet) has(id copyID) bool {
 	return s[key]&bit != 0
 }
 
-// An idSet has messages by the key of their id. A collision only costs the trace of a station that no consumer has ended.
+// An idSet has messages by record.idKey. A collision only costs the trace of a station that no consumer has ended.
 type idSet map[uint32]struct{}
 
 // maxIDs limits the memory of an idSet.
 const maxIDs = 1 << 20
 
 func (s idSet) add(e *record) {
-	if len(e.keys) >= keySize && !s.isFull() {
-		s[binary.LittleEndian.Uint32(e.keys)] = struct{}{}
+	if key := e.idKey(); key != 0 && !s.isFull() {
+		s[key] = struct{}{}
 	}
 }
 
-func (s idSet) has(e *record) (found bool) {
-	if len(e.keys) >= keySize {
-		_, found = s[binary.LittleEndian.Uint32(e.keys)]
-	}
+func (s idSet) has(e *record) bool {
+	_, found := s[e.idKey()]
 	return found
 }
 
@@ -97,7 +94,7 @@ func newFates(r *reader, cutoff int64) fates {
 
 func (f *fates) ofExit(e *record) fate {
 	switch {
-	case e.erased:
+	case e.isErased():
 		return erased
 	case e.hidden, e.kind == store.Emptied && e.place.Subscription.IsInternal(): // such as the messages of a handover
 		return discarded
@@ -115,13 +112,19 @@ func (f *fates) noteExit(e *record) {
 
 // noteEmptied keeps the erasure of a bin entry, which follows the purge that has filled it.
 func (f *fates) noteEmptied(e *record) {
-	later := f.emptied[e.place.Home]
-	f.emptied[e.place.Home] = &record{kind: e.kind, entry: e.entry, at: e.at, place: e.place, hidden: e.hidden, erased: e.erased || later != nil && later.erased}
+	mark := e.mark
+	if later := f.emptied[e.place.Home]; later != nil {
+		mark = max(mark, later.mark)
+	}
+	f.emptied[e.place.Home] = &record{kind: e.kind, entry: e.entry, at: e.at, place: e.place, hidden: e.hidden, mark: mark}
 }
 
 // stays decides on an arrival, or on an event of a job.
 func (f *fates) stays(ctx context.Context, e *record) (bool, error) {
-	if e.reason == reasonErased && e.kind != store.Cancelled {
+	if id := e.copyID(); e.isMarked() {
+		if f.exits[kept].has(id) && f.unconsumed.has(id) { // a crash has interrupted the pruning of this earlier station
+			f.exits[erased].add(id)
+		}
 		return false, nil
 	}
 	var result fate
@@ -149,7 +152,7 @@ func (f *fates) stays(ctx context.Context, e *record) (bool, error) {
 
 func (f *fates) ofArrival(ctx context.Context, e *record) (fate, error) {
 	id := e.copyID()
-	if e.erased {
+	if e.isErased() {
 		return erased, nil
 	}
 	for result, exits := range f.exits {
@@ -165,7 +168,7 @@ func (f *fates) ofArrival(ctx context.Context, e *record) (fate, error) {
 	if emptied := f.emptied[id.home]; emptied != nil {
 		exit := *emptied
 		exit.arrived = e.entry
-		exit.erased = exit.erased || f.r.h.unapplied().cover(&exit)
+		exit.mark = max(exit.mark, f.r.h.unapplied().markOf(&exit))
 		result = f.ofStation(e, f.ofExit(&exit))
 	} else if f.incomplete {
 		result = discarded

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,16 +55,16 @@ func (p *pruner) pruneFile(f *file) error {
 		func(size int64) { f.blocks, f.size = blocks, size })
 }
 
-// isErased reports whether the record of an event must have reasonErased.
-func (p *pruner) isErased(e *record) bool {
+// needsMark reports whether the record of an event must have a mark.
+func (p *pruner) needsMark(e *record) bool {
 	switch e.kind {
 	case store.Uploaded:
 		return false
 	case store.Emptied:
-		return e.erased
+		return e.isErased()
 	case store.Left:
 		stray := e.reason != store.ReasonConsumed && len(e.keys) > 0 // its arrival is missing
-		return e.erased || p.exits[erased].has(e.copyID()) || stray && p.hasEnded(e)
+		return e.isErased() || p.exits[erased].has(e.copyID()) || stray && p.hasEnded(e)
 	}
 	return p.gone.has(e.copyID())
 }
@@ -71,9 +72,9 @@ func (p *pruner) isErased(e *record) bool {
 // changes reports whether the record of an event must be rewritten.
 func (p *pruner) changes(e *record) bool {
 	switch {
-	case e.entry >= p.limit, e.reason == reasonErased:
+	case e.entry >= p.limit, e.isMarked():
 		return false
-	case p.isErased(e):
+	case p.needsMark(e):
 		return true
 	}
 	hasBytes := e.kind == store.Left && (len(e.cause) > 0 || e.header.Size > 0)
@@ -84,12 +85,12 @@ func (p *pruner) changes(e *record) bool {
 // cursors are valid on all nodes.
 func (p *pruner) prunedRecords(s *scanner) []byte {
 	original, first, changed := s.in.B, s.entry, false
-	var events []record
+	events := p.events[:0]
 	for s.next() {
 		e := s.record
 		if p.changes(&e) {
-			if p.isErased(&e) {
-				e.reason, e.actor = reasonErased, nil
+			if p.needsMark(&e) {
+				e.reason, e.actor = cmp.Or(e.mark, markErased), nil
 			}
 			if changed, e.cause = true, nil; !e.isArrival() {
 				e.keys, e.header = nil, store.Span{}
@@ -97,13 +98,13 @@ func (p *pruner) prunedRecords(s *scanner) []byte {
 		}
 		events = append(events, e)
 	}
-	if !changed {
+	if p.events = events; !changed {
 		return original
 	}
 	shared := false // a later copy of the same message stays
 	for i := range slices.Backward(events) {
 		e := &events[i]
-		if shared = e.isArrival() && (shared || e.reason != reasonErased); e.kind == store.Enqueued {
+		if shared = e.isArrival() && (shared || !e.isMarked()); e.kind == store.Enqueued {
 			if !shared {
 				e.keys, e.header, e.body = nil, store.Span{}, store.Span{}
 			}

@@ -137,7 +137,7 @@ func (r *recorder) erased(e store.Event) *store.Event {
 	if len(e.Remark.Cause) > 0 {
 		r.Waste(e.Entry)
 	}
-	e.Remark, e.Header = store.Remark{At: e.Remark.At, Reason: reasonErased}, store.Span{}
+	e.Remark, e.Header = store.Remark{At: e.Remark.At, Reason: markErased}, store.Span{}
 	return &e
 }
 

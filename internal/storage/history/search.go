@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -92,6 +93,7 @@ type searcher struct {
 	current *Subject           // of the last arrival, or nil
 	pending map[store.QueueID]map[store.Seq]*followed
 	erased  map[string]wal.Index // by message id; see noteErased
+	named   map[uint32]string    // the ids of the followed messages, by record.idKey
 }
 
 type followed struct {
@@ -104,6 +106,7 @@ type followed struct {
 // searchLocal searches this node's files for the entries up to through.
 func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index) Found {
 	s := &searcher{reader: h.newReader(), q: q, ids: [2]map[string]bool{{}, {}}, pending: map[store.QueueID]map[store.Seq]*followed{}, erased: map[string]wal.Index{}}
+	s.named = map[uint32]string{}
 	defer s.close()
 	s.keys = newKeySet(slices.Concat(q.IDs, q.CorrelationIDs, []string{q.TraceID})...)
 	for k, next := 0, wal.Index(firstEntry); next <= through; k++ {
@@ -162,7 +165,10 @@ func (s *searcher) searchBlock(b *block) (complete bool) {
 // identify sets the current subject if the header confirms the keys of r. It reports whether it could read the header.
 func (s *searcher) identify(r *record) bool {
 	header, err := s.bytes(r.header)
-	if err != nil {
+	if errors.Is(err, errPruned) {
+		s.noteErased(&followed{Subject: &Subject{MessageID: s.named[r.idKey()]}, arrived: r.entry, continues: r.mayContinue()})
+		return true
+	} else if err != nil {
 		return false
 	}
 	m, err := message.DecodeHeader(header)
@@ -177,6 +183,7 @@ func (s *searcher) identify(r *record) bool {
 	if selected && !ids[id] && len(ids) == MaxFound {
 		s.More = true
 	} else if selected {
+		s.named[r.idKey()] = id
 		traced, _ := message.TraceContextOf(m)
 		ids[id], s.current = true, &Subject{id, m.Destination, traced, correlated, m.Original, m.Blank&message.NoHistory != 0}
 	}
@@ -186,29 +193,29 @@ func (s *searcher) identify(r *record) bool {
 func (s *searcher) follow(r *record) {
 	switch r.kind {
 	case store.Scheduled, store.Cancelled, store.Enqueued, store.Copied:
-		if s.current != nil && r.reason != reasonErased {
+		if s.current != nil && !r.isMarked() {
 			s.arrive(r, &followed{s.current, r.entry, r.mayContinue(), r.isArrival() && r.place.InBin})
 		}
 	case store.Left:
 		subject := s.current
 		if f := s.pending[r.place.Home][r.pos.Seq]; f != nil {
-			if subject = f.Subject; r.erased {
+			if subject = f.Subject; r.isErased() {
 				s.noteErased(f)
 			}
 			if delete(s.pending[r.place.Home], r.pos.Seq); len(s.pending[r.place.Home]) == 0 {
 				delete(s.pending, r.place.Home)
 			}
 		}
-		isExit := !r.place.InBin || r.reason == store.ReasonConsumed || r.erased
+		isExit := !r.place.InBin || r.reason == store.ReasonConsumed || r.isErased()
 		if subject != nil && isExit && !r.place.Subscription.IsInternal() {
 			s.leave(r, subject, r.pos.Seq)
 		}
 	case store.Emptied:
 		for seq, f := range s.pending[r.place.Home] {
-			if r.erased {
+			if r.isErased() {
 				s.noteErased(f)
 			}
-			if !f.purged || r.erased {
+			if !f.purged || r.isErased() {
 				f.purged = true
 				s.leave(r, f.Subject, seq)
 			}
@@ -219,7 +226,7 @@ func (s *searcher) follow(r *record) {
 // arrive adds an arrival or an event of a job.
 func (s *searcher) arrive(r *record, f *followed) {
 	switch {
-	case r.erased:
+	case r.isErased():
 		s.noteErased(f)
 	case !r.isArrival():
 		s.add(r, f.Subject, Step{Kind: r.kind, Job: r.job})
@@ -235,7 +242,7 @@ func (s *searcher) arrive(r *record, f *followed) {
 
 // leave adds the exit of a copy. A hidden or erased exit hides the arrival too.
 func (s *searcher) leave(r *record, subject *Subject, seq store.Seq) {
-	if r.hidden || r.erased {
+	if r.hidden || r.isErased() {
 		s.Steps = slices.DeleteFunc(s.Steps, func(e Step) bool { return e.Place.Home == r.place.Home && e.Seq == seq })
 	} else {
 		s.add(r, subject, Step{Kind: store.Left, Place: *r.place, Seq: seq})

@@ -24,7 +24,8 @@ type Copy struct {
 }
 
 // A Past covers the messages that have left some places by the time of the erasure, and have arrived or left in the
-// entries from First to Last. It selects places by name, so it includes deleted ones.
+// entries from First to Last. It selects places by name, so it includes deleted ones. First is 0 for the whole past, and
+// otherwise begins a period that the erasure could not search.
 type Past struct {
 	Scope        Scope
 	Name, Client string
