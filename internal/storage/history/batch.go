@@ -38,7 +38,7 @@ func (c *candidate) isOpen() bool { return !c.loaded && !c.excluded && c.missing
 // countIn counts a missing candidate in a gap, which may be nil.
 func (c *candidate) countIn(g *Gap) *Gap {
 	if g == nil {
-		g = &Gap{First: c.cursor.Entry, From: instant(c.at), Reason: c.missing}
+		g = &Gap{First: c.cursor.Entry, From: instant(c.at), Reason: c.missing, Hidden: c.missing == reasonHidden}
 	}
 	g.Last, g.Until = c.cursor.Entry, instant(c.at)
 	g.Messages++
@@ -94,9 +94,9 @@ func (r *consumedReader) locate(b *batch) {
 			wanted[copyID{c.place.Home, c.pos.Seq}], last = c, c.arrived
 			c.missing = reasonLost
 		}
-		if held += r.locateIn(from, last, wanted); held > 2*maxPageBytes {
+		if held += r.locateIn(from, last, wanted); held > 2*MaxPageBytes {
 			r.shorten(b)
-			order, held = slices.DeleteFunc(order, func(i int) bool { return i >= len(b.candidates) }), maxPageBytes
+			order, held = slices.DeleteFunc(order, func(i int) bool { return i >= len(b.candidates) }), MaxPageBytes
 		}
 		clear(wanted)
 	}
@@ -134,7 +134,7 @@ func (r *consumedReader) shorten(b *batch) {
 	size := r.size
 	for i := range b.candidates {
 		c := &b.candidates[i]
-		if size >= maxPageBytes {
+		if size >= MaxPageBytes {
 			b.end, b.gap = c.cursor, nil
 			b.candidates = slices.Delete(b.candidates, i, len(b.candidates))
 			return

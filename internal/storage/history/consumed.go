@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	maxPageBytes = 4 << 20
 	headerGrowth = 8        // short properties take this multiple of their stored size once they are decoded
 	maxBatch     = 4096     // candidates that are loaded together
 	maxPartRead  = 32 << 20 // a part ends after it has read this many bytes
@@ -257,7 +256,7 @@ func (r *consumedReader) addBatch(b *batch) bool {
 	if r.Next = b.end; b.gap != nil && r.Next == r.q.After {
 		r.Gap, r.Next = b.gap, r.Next.behind(b.gap.Last)
 	}
-	return b.gap == nil && r.size < maxPageBytes/2
+	return b.gap == nil && r.size < MaxPageBytes/2
 }
 
 // add adds the candidate at the cursor, and reports false if it belongs to the next part.
@@ -276,6 +275,7 @@ func (r *consumedReader) add(c *candidate) bool {
 	default:
 		m := encoded{c.header.Data, c.body.Data, Consumption{
 			Cursor: c.cursor, At: instant(c.at), Place: *c.place, Pos: c.pos, BodySize: int(c.body.Size),
+			Oldest: min(c.arrived, cmp.Or(c.body.Entry, c.arrived)),
 			Sender: store.DecodeClient(c.sender), Consumer: store.DecodeClient(c.consumer),
 		}}
 		m.Cursor.N++

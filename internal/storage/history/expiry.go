@@ -137,13 +137,12 @@ func (h *History) Trim(limit, room int64) (freed int64) {
 	h.mu.Lock()
 	before := h.sizeLocked()
 	h.mu.Unlock()
-	for {
+	for held := h.held(); ; {
 		h.returnSegments(room > 0)
 		h.mu.Lock()
-		size, oldest := h.sizeLocked(), (*file)(nil)
-		if over := size > limit || size-before > room; over && len(h.mu.files) > 0 && h.mu.files[0].closed {
-			oldest = h.mu.files[0]
-		}
+		size := h.sizeLocked()
+		oldest := h.surplusLocked(held, size, limit, size-before > room)
+		h.mu.room = min(room, maxRoom) + before - size
 		first, _ := h.reachLocked()
 		h.horizon.Store(uint64(first))
 		h.mu.starved = oldest == nil && size-before > room

@@ -21,6 +21,8 @@ type Options struct {
 	Logger    *slog.Logger
 	// Filter compiles the filter of a query.
 	Filter func(*Query) (Filter, error)
+	// Held returns the entries that unfinished replays read. It may be nil.
+	Held func() []Range
 	// Peers returns the other members, reachable or not. It may be nil.
 	Peers func() []Peer
 }
@@ -76,6 +78,7 @@ type History struct {
 		waiting   int   // bytes of unwritten
 		open      block // the settled part of the recorder's block
 		starved   bool  // the disk has no space for the history
+		room      int64 // that the last Trim has left on the disk
 	}
 }
 
@@ -83,6 +86,7 @@ type History struct {
 // the records beyond the state of s, because the log is applied again from there.
 func Open(dir string, s *store.Store, o Options) *History {
 	h := &History{o: o, dir: dir, store: s, wake: make(chan struct{}, 1), prunable: make(chan struct{}, 1)}
+	h.mu.room = maxRoom
 	applied, _, _ := s.Applied()
 	h.warn(h.findFiles(applied))
 	r := newRecorder(h)

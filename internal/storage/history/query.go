@@ -12,8 +12,11 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// MaxPage is the number of messages at which a page ends.
-const MaxPage = 1000
+// A page ends when it has MaxPage messages or MaxPageBytes.
+const (
+	MaxPage      = 1000
+	MaxPageBytes = 4 << 20
+)
 
 // A Query selects the consumed messages of queues or durable subscriptions, which need not exist any more.
 type Query struct {
@@ -87,6 +90,7 @@ type Consumption struct {
 	Pos              store.Pos
 	Sender, Consumer store.Client // zero if unknown
 	BodySize         int
+	Oldest           wal.Index // the first log entry that has a part of the message
 }
 
 // A Cursor is a position in the replicated log, and so is valid on every node.
@@ -129,6 +133,7 @@ type Gap struct {
 	From, Until time.Time // From is zero if nothing earlier is known
 	Messages    int       // the number of consumed messages that are missing, or 0 if that is unknown too
 	Reason      string
+	Hidden      bool     // a policy hides the messages, so no node has ever shown them
 	Silent      []string // the members that did not answer, and may have it
 }
 
