@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -22,6 +23,9 @@ const replayHelp = `
 The messages keep their order, ids, properties and bodies. They get the property QuorateReplay, and
 lose their expiry. The command first counts them, and sends nothing if the history has a gap in the period.
 
+Without --to, each message goes only to its source, and only if the source would accept it today.
+The exit status is 1 if the replay leaves out a message of the period, or finds none.
+
 A replay continues after a failover. If the command is interrupted, repeat it: the cluster remembers
 the period and the progress, and sends no message twice. After a replay has finished, the same
 command begins a new one.
@@ -31,7 +35,8 @@ command begins a new one.
 func messageReplayCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "replay QUEUE --from TIME", Short: "Send the messages that were consumed from a queue again", Args: cobra.ExactArgs(1),
-		Long:    "Sends the messages that were consumed from a queue again, to that queue or another destination." + replayHelp,
+		Long: "Sends the messages that were consumed from a queue again, to that queue or another destination.\n" +
+			"QUEUE can have ActiveMQ's wildcards, if you have the permissions for all that they can match." + replayHelp,
 		Example: "  quorate message replay orders --from 18:00 --until 06:00 --dry-run\n  quorate message replay orders --from 90m --selector \"region = 1\" --to orders.repair",
 	}
 	r := replayOf(c)
@@ -62,6 +67,7 @@ type replay struct {
 	*sockets
 	command                 *cobra.Command
 	period                  *pastPeriod
+	filter                  *api.Filter
 	dryRun, resume, restart bool
 
 	request api.NewReplay
@@ -69,10 +75,9 @@ type replay struct {
 }
 
 func replayOf(c *cobra.Command) *replay {
-	r, f := &replay{sockets: socketsOf(c), command: c, period: pastPeriodOf(c, "replay")}, c.Flags()
-	f.StringVar(&r.request.Selector, "selector", "", "replay only messages that match this selector, such as \"JMSPriority > 4\"")
-	f.StringVar(&r.request.CorrelationID, "correlation-id", "", "replay only messages with this JMSCorrelationID")
+	r, f := &replay{sockets: socketsOf(c), command: c, period: pastPeriodOf(c, "replay"), filter: filterOf(c, "replay")}, c.Flags()
 	f.StringVar(&r.request.To, "to", "", "send the messages to this queue, or to topic://NAME")
+	f.BoolVar(&r.request.NewIDs, "new-ids", false, "give the copies new message ids, for consumers that drop duplicates")
 	f.BoolVar(&r.dryRun, "dry-run", false, "check the request and count its messages, but send nothing")
 	f.BoolVar(&r.request.SkipGaps, "skip-gaps", false, "send the other messages if the history has a gap; the exit status is still 1")
 	f.BoolVar(&r.resume, "resume", false, "continue the unfinished replay with the same filters and target, even if it has another period")
@@ -115,12 +120,12 @@ func (r *replay) run() error {
 // complete checks the flags, and adds them to the request.
 func (r *replay) complete(ctx context.Context) (err error) {
 	q := &r.request
-	for _, name := range []string{"until", "selector", "correlation-id", "to"} { // an unset shell variable must not widen the replay
-		if f := r.command.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
-			return usagef("--%s is empty", name)
-		}
+	if err := refuseEmpty(r.command, "until", "to"); err != nil {
+		return err
 	}
-	switch {
+	switch q.Filter = *r.filter; {
+	case api.ReadsAsTime(q.To):
+		return usagef("--to names the destination of the copies, but %q reads as a time: end the period with --until, or write queue://%[1]s", q.To)
 	case r.resume:
 		q.Unfinished = "resume"
 	case r.period.from == "":
@@ -177,7 +182,17 @@ func (r *replay) plan(verb string) string {
 	if s.Repeats > 0 {
 		text += fmt.Sprintf("; %d copies from earlier replays are left out, because the period has their originals", s.Repeats)
 	}
-	if s.Creates != "" && s.Sent == 0 && s.Total > 0 {
+	if s.NewIDs {
+		text += "; the copies get new ids"
+	}
+	if s.Refused > 0 {
+		text += fmt.Sprintf("; %d further messages are left out, because their source no longer accepts them", s.Refused)
+	}
+	switch {
+	case s.Creates == "" || s.Sent > 0 || s.Total == 0:
+	case strings.Contains(s.Creates, ", "):
+		text += fmt.Sprintf("; the replay creates deleted queues again, such as %s", s.Creates)
+	default:
 		text += fmt.Sprintf("; %s does not exist, so the replay creates it", s.Creates)
 	}
 	return text
@@ -222,16 +237,19 @@ func (r *replay) end(ctx context.Context) error {
 	return fmt.Errorf("the replay is complete, but still counts as unfinished: %w", err)
 }
 
-// omissions returns an error if the replay lacks a message of its period.
+// omissions returns an error if the replay lacks a message of its period, or has none.
 func (r *replay) omissions() error {
-	reasons := r.state.Gaps
+	reasons := slices.Concat(r.state.Gaps, r.state.Omissions)
 	if r.state.Unrouted > 0 {
 		reasons = append(reasons, fmt.Sprintf("No routing rule of %s selects %d of the messages.", r.state.Target, r.state.Unrouted))
 	}
-	if len(reasons) == 0 {
-		return nil
+	switch {
+	case len(reasons) > 0:
+		return errors.New("the replay is incomplete. " + strings.Join(reasons, " "))
+	case r.state.Total == 0:
+		return errors.New("the history has no matching message that was consumed in this period. It keeps no non-persistent messages, and none that were erased")
 	}
-	return errors.New("the replay is incomplete. " + strings.Join(reasons, " "))
+	return nil
 }
 
 func (r *replay) note(format string, args ...any) {

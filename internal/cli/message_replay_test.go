@@ -56,6 +56,11 @@ func TestReplayRefusesMistakes(t *testing.T) {
 		"message replay orders --from 1h --until 2h":          "is empty",
 		"message replay orders --from 1h --selector=":         "--selector is empty",
 		"message replay orders --from 1h --to topic://nobody": "would not keep the messages; nothing was sent",
+		"message replay orders --from 2h --to 20:41":          "end the period with --until",
+		"message replay orders --from 2h --to auto.>":         "has a wildcard",
+		"message replay orders --from 2h --to a.*,b":          "has a wildcard",
+		"message replay orders --from 1h --text absent":       "no matching message",
+		"message replay other.* --from 1h":                    "no destination matches",
 		"message replay orders --resume":                      "is unfinished",
 		"message replay ordres --from 1h":                     "queue://ordres does not exist",
 		"message history ordres":                              "queue://ordres does not exist",
@@ -78,5 +83,31 @@ func TestParsePast(t *testing.T) {
 		if got, err := parsePast(text, now); err != nil || got.In(zone).Format("02 15:04") != want {
 			t.Errorf("%q: got %v, %v; want %s", text, got, err, want)
 		}
+		if !api.ReadsAsTime(text) {
+			t.Errorf("a replay would take %q for its target", text)
+		}
+	}
+	for _, name := range []string{"orders", "2024", "2030-01-31.orders", "today.orders", "d", "queue://20:41"} {
+		if api.ReadsAsTime(name) {
+			t.Errorf("a replay would refuse the target %q", name)
+		}
+	}
+}
+
+func TestReplayOfAWildcardWithNewIDs(t *testing.T) {
+	st, run := startMaster(t)
+	for _, queue := range []string{"orders.eu", "orders.us"} {
+		st.Send(t, queue, "alice in "+queue)
+		st.Send(t, queue, "bob")
+		st.Consume(t, queue, 2)
+	}
+	if out := run("message", "replay", "orders.*", "--from", "1h", "--text", "alice", "--new-ids"); !strings.HasPrefix(out, "2 sent to queue://orders.*\n") {
+		t.Errorf("got %s", out)
+	}
+	if got := run("message", "export", "orders.us"); strings.Count(got, "\n") != 1 || !strings.Contains(got, "alice in orders.us") || !strings.Contains(got, "QuorateReplayOriginalId") {
+		t.Errorf("got %s", got)
+	}
+	if out := run("message", "replay", "orders.eu", "--from", "1h", "--to", "queue://20:41"); withoutUndo(out) != "2 sent to queue://20:41\n" {
+		t.Errorf("got %s", out)
 	}
 }

@@ -141,8 +141,8 @@ func (b *Broker) postCopies(ctx context.Context, all []*message.Message) (int, e
 	return confirmed, err
 }
 
-// sendAll pipelines sends until one is refused, and skips those without a recipient. It returns the number of confirmed
-// messages, how many of them precede the first failure, and that failure.
+// sendAll pipelines sends until one is refused. It skips those without a recipient, and sets their msg to nil. It returns
+// the number of confirmed messages, how many of them precede the first failure, and that failure.
 func (c *localConn) sendAll(ctx context.Context, sends []outgoing) (confirmed, leading int, err error) {
 	defer context.AfterFunc(ctx, c.Close)() // a send can block on flow control
 	ended, submitted := make(chan error, len(sends)), 0
@@ -151,7 +151,7 @@ func (c *localConn) sendAll(ctx context.Context, sends []outgoing) (confirmed, l
 		if refused = c.sendTo(sends[i], nil, func(err error) { ended <- err }); refused == nil {
 			submitted++
 		} else if errors.Is(refused, errNoRecipient) {
-			refused = nil
+			refused, sends[i].msg = nil, nil
 		}
 	}
 	for range submitted {

@@ -111,6 +111,8 @@ type mailbox struct {
 	bridgeReach    atomic.Pointer[bridgeReach] // nil unless a bridge to Quorate was the last consumer in this term
 	noLocalChanged atomic.Bool                 // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string]      // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
+
+	volatileConsumed timeSpan // when consumers have acknowledged non-persistent messages in this term
 }
 
 func (b *mailbox) limits() queue.Limits {

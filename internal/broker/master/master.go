@@ -145,6 +145,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.wg.Go(ms.upgrade.raiseLater)
 	ms.wg.Go(ms.upgrade.finishJobRestore)
 	ms.wg.Go(ms.bin.expiryLoop)
+	ms.wg.Go(ms.forgetReplays)
 	ms.wg.Go(ms.expirePollers)
 	ms.wg.Go(ms.accounts.auditLoop)
 	ms.wg.Go(newSlowMonitor(ms).run)

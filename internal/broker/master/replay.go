@@ -1,19 +1,19 @@
 package master
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/storage/history"
-	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // A Replay sends consumed messages again. BeginReplay counts them and records the replay in the store. The operator's
@@ -25,9 +25,13 @@ type Replay struct {
 	Began time.Time
 	ReplayRequest
 
-	Total   int    // the messages to send
-	Repeats int    // further messages, which are left out; see isRepeat
-	Creates string // a target queue that did not exist at the beginning, or ""
+	Total    int           // the messages to send
+	Repeats  int           // further messages, which are left out; see isRepeat
+	Expected refusalCounts // further messages, which the source did not accept at the beginning
+	Creates  string        // the target queues that did not exist at the beginning, or ""
+	Volatile string        // see volatileSource
+	Oldest   wal.Index     // the first log entry that the replay reads
+	Filtered string        // replaces the filter when the replay is done; see filterDigest
 	ReplayProgress
 
 	Resumed bool `json:"-"` // BeginReplay has found the replay unfinished
@@ -36,11 +40,13 @@ type Replay struct {
 
 // A ReplayRequest selects the messages of a replay and their target. See history.Query for its first fields.
 type ReplayRequest struct {
-	Queue, Client, Subscription string
-	From, Until                 time.Time
-	Selector, CorrelationID     string
+	Queue, Client, Subscription              string
+	Wildcard                                 bool // Queue is a pattern; BeginReplay sets it
+	From, Until                              time.Time
+	MessageID, CorrelationID, Selector, Text string // see Filter
 
 	To       message.Destination // if zero, only the queue or subscription itself gets the messages
+	NewIDs   bool                // the copies get new message ids
 	SkipGaps bool
 	Label    string // the period as the operator wrote it; "90m" means another time when the command is repeated
 }
@@ -50,10 +56,23 @@ type ReplayProgress struct {
 	After    history.Cursor
 	Number   uint64 // the sequence number that After has in duplicate detection
 	Sent     int
-	Unrouted int      // messages that no routing rule of the target has selected
+	Unrouted int // messages that no routing rule of the target has selected
+	Refused  refusalCounts
 	Gaps     []string // the first maxReplayGaps
 	Done     bool
 	Moved    time.Time
+}
+
+// refusalCounts counts the messages that a source has not accepted.
+type refusalCounts map[Refusal]int
+
+func (r *refusalCounts) add(why Refusal) { put((*map[Refusal]int)(r), why, (*r)[why]+1) }
+
+func (r refusalCounts) sum() (n int) {
+	for _, count := range r {
+		n += count
+	}
+	return n
 }
 
 // IfUnfinished says what BeginReplay does with an unfinished replay that has the same source, filters and target.
@@ -95,13 +114,60 @@ func (r *Replay) Period() (from, until time.Time) {
 	return r.From, r.Until
 }
 
-func (q *ReplayRequest) query() history.Query {
-	return history.Query{Queue: q.Queue, Client: q.Client, Subscription: q.Subscription, From: q.From, Until: q.Until, Selector: q.Selector, CorrelationID: q.CorrelationID}
+// Omissions returns the number of messages that the source does not accept, and sentences about all that the replay
+// leaves out apart from its gaps. Until the replay is done, they are what it has expected at its beginning.
+func (r *Replay) Omissions() (refused int, sentences []string) {
+	counts := r.Expected
+	if r.Done && r.Total > 0 {
+		counts = r.Refused
+	}
+	for _, why := range slices.Sorted(maps.Keys(counts)) {
+		sentences = append(sentences, fmt.Sprintf("It leaves out %d of the messages, because %s.", counts[why], refusalReasons[why]))
+	}
+	if r.Volatile != "" {
+		sentences = append(sentences, fmt.Sprintf("Consumers of %s have also taken non-persistent messages in or around the period, which the history does not keep.", r.Volatile))
+	}
+	return counts.sum(), sentences
 }
 
-// resembles reports whether two requests would send the same message to the same target if their periods overlapped.
-func (q *ReplayRequest) resembles(o *ReplayRequest) bool {
-	return q.Source() == o.Source() && q.Target() == o.Target() && q.Selector == o.Selector && q.CorrelationID == o.CorrelationID
+// input returns the log entries that the replay reads.
+func (r *Replay) input() history.Range { return history.Range{First: r.Oldest, Last: r.After.Through} }
+
+// Filter returns the fields that select messages by their content.
+func (q *ReplayRequest) Filter() Filter {
+	return Filter{ID: q.MessageID, CorrelationID: q.CorrelationID, Selector: q.Selector, Text: q.Text}
+}
+
+func (q *ReplayRequest) query() history.Query {
+	all := history.Query{Queue: q.Queue, Client: q.Client, Subscription: q.Subscription, From: q.From, Until: q.Until,
+		ID: q.MessageID, CorrelationID: q.CorrelationID, Selector: q.Selector, Text: q.Text}
+	if q.Wildcard {
+		all.Queue, all.Pattern = "", asQueue(q.Queue)
+	}
+	return all
+}
+
+// filterDigest lets a repeated request recognize a replay that is done. The filter itself may be personal data.
+func (r *Replay) filterDigest(f Filter) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q", r.ID, f)))
+}
+
+func (r *Replay) forgetFilter() {
+	if f := r.Filter(); f != (Filter{}) {
+		r.Filtered = r.filterDigest(f)
+		r.MessageID, r.CorrelationID, r.Selector, r.Text = "", "", "", ""
+	}
+}
+
+// resembles reports whether a request would send the same message to the same target if the periods overlapped.
+func (r *Replay) resembles(q *ReplayRequest) bool {
+	switch {
+	case r.Source() != q.Source() || r.Target() != q.Target():
+		return false
+	case r.Filtered != "":
+		return r.Filtered == r.filterDigest(q.Filter())
+	}
+	return r.Filter() == q.Filter()
 }
 
 func (q *ReplayRequest) hasPeriodOf(o *ReplayRequest) bool {
@@ -127,6 +193,7 @@ func (s *Scope) BeginReplay(ctx context.Context, q ReplayRequest, unfinished IfU
 	if ms == nil {
 		return Replay{}, broker.NotServing()
 	}
+	q.Wildcard = s.IsQueuePattern(q.Queue)
 	if err := s.mayReplay(ms, &q); err != nil {
 		return Replay{}, err
 	}
@@ -142,6 +209,9 @@ func (s *Scope) BeginReplay(ctx context.Context, q ReplayRequest, unfinished IfU
 		return s.beginReplay(ctx, ms, &q, "")
 	case unfinished == Restart:
 		return s.beginReplay(ctx, ms, &q, earlier.ID)
+	case earlier.NewIDs != q.NewIDs && (q.NewIDs || unfinished != Resume):
+		return Replay{}, broker.Errorf(broker.KindInUse, replayOp, "an unfinished replay has sent %d of %d messages with newIds=%t: "+
+			"continue it with the same choice of --new-ids, or abandon it with --restart (the field unfinished in the API)", earlier.Sent, earlier.Total, earlier.NewIDs)
 	case unfinished == Resume || earlier.hasPeriodOf(&q):
 		return ms.resumeReplay(ctx, earlier, q.SkipGaps)
 	}
@@ -152,6 +222,9 @@ func (s *Scope) BeginReplay(ctx context.Context, q ReplayRequest, unfinished IfU
 
 // beginReplay plans a replay, and records it in place of the one with the id abandoned, which may be empty.
 func (s *Scope) beginReplay(ctx context.Context, ms *master, q *ReplayRequest, abandoned string) (Replay, error) {
+	if err := ms.checkReplayLevel(q); err != nil {
+		return Replay{}, err
+	}
 	now := time.UnixMilli(ms.now())
 	r := Replay{ID: rand.Text()[:16], User: userOf(ctx), Began: now, ReplayRequest: *q, Moved: now}
 	switch err := s.planReplay(ctx, ms, &r); {
@@ -178,115 +251,6 @@ func (ms *master) resumeReplay(ctx context.Context, r *Replay, skipGaps bool) (R
 		return *r, ErrDryRun
 	}
 	return *r, ms.changeReplay(ctx, r.ID, func(stored *Replay) { stored.User, stored.SkipGaps = userOf(ctx), stored.SkipGaps || skipGaps })
-}
-
-// planReplay checks the target, counts the messages, and places the cursor before the first.
-func (s *Scope) planReplay(ctx context.Context, ms *master, r *Replay) (err error) {
-	if err := ms.proposeThen(ctx, replayOp, new(store.Batch), func(store.Result, error) {}); err != nil { // logs the delayed acknowledgements
-		return err
-	}
-	isRepeat, q := r.repeatTest(), r.query()
-	ctx, turn := ms.admin.takeTurns(ctx, replayOp)
-	defer turn.end(&err)
-	for done := false; !done; {
-		if err := turn.next(true); err != nil {
-			return err
-		}
-		page, err := s.History(ctx, q)
-		if err != nil {
-			return err
-		}
-		if page.Gap != nil {
-			r.noteGap(page.Gap)
-		}
-		for _, c := range page.Messages {
-			if r.After == (history.Cursor{}) {
-				r.After = c.Cursor
-				r.After.N--
-			}
-			if isRepeat(c.Message) {
-				r.Repeats++
-			} else {
-				r.Total++
-			}
-		}
-		q.After, done = page.Next, page.Done
-	}
-	if r.Done = r.Total == 0; r.Done && len(r.Gaps) == 0 {
-		if err := s.checkSourceExists(ms, replayOp, &q); err != nil {
-			return err
-		}
-	}
-	return ms.checkReplayTarget(r)
-}
-
-// mayReplay checks the permissions for the source and the target. It converts the path separators in their names.
-func (s *Scope) mayReplay(ms *master, q *ReplayRequest) error {
-	source := q.query()
-	if err := s.mayReadHistory(ms, &source); err != nil {
-		return err
-	}
-	if q.Queue = source.Queue; !q.To.IsZero() {
-		q.To = ms.dotted(q.To)
-	}
-	switch to, only := ms.replayTarget(q); {
-	case s.user == nil || to.IsZero():
-		return nil
-	case only != nil:
-		return s.user.mayAll(access.Write, to)
-	default:
-		return s.user.maySendAll(to)
-	}
-}
-
-// replayTarget returns the destination of a replay, and the only mailbox that gets its messages, unless the routing
-// rules decide. The destination is zero for a subscription that has been deleted.
-func (ms *master) replayTarget(q *ReplayRequest) (to message.Destination, only *mailbox) {
-	if !q.To.IsZero() {
-		return q.To, nil
-	}
-	source := q.query()
-	switch box := ms.sourceOf(&source); {
-	case box != nil:
-		return box.dest, box
-	case q.Queue != "":
-		return asQueue(q.Queue), nil
-	}
-	return to, nil
-}
-
-// checkReplayTarget refuses a target that would not store the messages, and sets r.Creates.
-func (ms *master) checkReplayTarget(r *Replay) error {
-	to, only := ms.replayTarget(&r.ReplayRequest)
-	if to.IsZero() {
-		return deletedSubscription(r)
-	}
-	if err := cmp.Or(checkTarget(replayOp, to), ms.checkStores(replayOp, to)); err != nil || only != nil {
-		return err
-	}
-	rt, err := ms.router.plannedRoute(to)
-	if err != nil {
-		return err
-	}
-	r.Creates = ms.queueCreatedBy(to)
-	stores := false
-	for _, l := range rt.legs {
-		switch {
-		case l.mirrored:
-		case l.to.Kind == message.Topic:
-			stores = stores || len(ms.registry.durablesOf(l.to.Name)) > 0
-		case l.to.Kind == message.Queue:
-			stores = true
-		}
-	}
-	if !stores {
-		return broker.Errorf(broker.KindInvalidDestination, replayOp, "%s leads to no queue or durable subscription, so it would not keep the messages", to)
-	}
-	return nil
-}
-
-func deletedSubscription(r *Replay) error {
-	return broker.Errorf(broker.KindNotFound, replayOp, "the %s no longer exists: create it again, or name another target", r.Source())
 }
 
 // Replays returns the unfinished replays that the user could resume.

@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/history"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -47,13 +49,44 @@ func (l *replayList) add(r Replay) error {
 	return err
 }
 
-func (ms *master) loadReplays() (all replayList, err error) {
-	if text := ms.cfg.Store.Record(replaysRecord); text != "" {
+func storedReplays(st Store) (all replayList, err error) {
+	if text := st.Record(replaysRecord); text != "" {
 		if err := json.Unmarshal([]byte(text), &all); err != nil {
 			return nil, &broker.Error{Kind: broker.KindInternal, Op: replayOp, Detail: "read the unfinished replays", Err: err}
 		}
 	}
-	return slices.DeleteFunc(all, func(r Replay) bool { return ms.cfg.Now().Sub(r.Moved) > replayLife }), nil
+	return all, nil
+}
+
+// ReplayInput implements history.Options.Held. Every node has the record, and applies it before the first copy.
+func ReplayInput(st Store) (held []history.Range) {
+	all, _ := storedReplays(st) // no replay can continue with an unreadable record
+	for i := range all {
+		if r := &all[i]; !r.Done {
+			held = append(held, r.input())
+		}
+	}
+	return held
+}
+
+func (ms *master) hasExpired(r Replay) bool { return ms.cfg.Now().Sub(r.Moved) > replayLife }
+
+func (ms *master) loadReplays() (replayList, error) {
+	all, err := storedReplays(ms.cfg.Store)
+	return slices.DeleteFunc(all, ms.hasExpired), err
+}
+
+// forgetReplays removes the expired replays, with their filters, from the record.
+func (ms *master) forgetReplays() {
+	for timing.Sleep(ms.ctx, time.Hour) == nil {
+		all, err := storedReplays(ms.cfg.Store)
+		if slices.ContainsFunc(all, ms.hasExpired) {
+			err = ms.changeReplays(ms.ctx, func(*replayList) error { return nil })
+		}
+		if err != nil {
+			ms.logFailure(err, "Cannot forget an expired replay")
+		}
+	}
 }
 
 // changeReplays logs a change of the list. Once proposed, the change is awaited even if ctx ends, because the next one builds on it.
@@ -87,7 +120,9 @@ func (ms *master) changeReplay(ctx context.Context, id string, change func(*Repl
 		r, err := all.find(id)
 		if err == nil {
 			change(r)
-			r.Moved = time.UnixMilli(ms.now())
+			if r.Moved = time.UnixMilli(ms.now()); r.Done {
+				r.forgetFilter()
+			}
 		}
 		return err
 	})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/message/selector"
 	"github.com/quorate/quorate/internal/storage/history"
 )
 
@@ -18,9 +17,10 @@ const replayPatience = 3 * time.Second
 
 // The properties that mark a replayed message. Selectors can use their names.
 const (
-	propReplay         = "QuorateReplay"         // Replay.ID
-	propReplaySource   = "QuorateReplaySource"   // ReplayRequest.Source
-	propReplayConsumed = "QuorateReplayConsumed" // when the original was consumed, in milliseconds since 1970
+	propReplay         = "QuorateReplay"           // Replay.ID
+	propReplaySource   = "QuorateReplaySource"     // ReplayRequest.Source
+	propReplayConsumed = "QuorateReplayConsumed"   // when the original was consumed, in milliseconds since 1970
+	propReplayOriginal = "QuorateReplayOriginalId" // the JMSMessageID of the original, if the copy has a new one
 )
 
 // ContinueReplay sends the next page of a replay, and records the progress. It is safe to repeat: the messages are numbered
@@ -70,19 +70,22 @@ func (s *Scope) replayPage(ctx context.Context, ms *master, r *Replay) (err erro
 		size += c.Message.Size()
 	}
 	turn.keep(size)
-	switch {
-	case page.Gap == nil:
+	if page.Gap != nil {
+		if !r.SkipGaps {
+			return gapError(page.Gap.String())
+		}
+		r.noteGap(page.Gap)
+	}
+	if len(page.Messages) > 0 {
 		if complete, err := s.sendReplayed(ctx, ms, r, page.Messages); !complete {
 			return err
 		}
-	case !r.SkipGaps:
-		return gapError(page.Gap.String())
-	default:
-		r.noteGap(page.Gap)
+	} else if page.Gap != nil && !page.Gap.Hidden {
 		r.Number += history.MaxPage // an interrupted step may have used numbers for messages that are now missing
 	}
 	r.After, r.Done = page.Next, page.Done
-	if missing := r.Total - r.Sent - r.Unrouted; r.Done && missing > 0 && len(r.Gaps) == 0 { // a restored cluster has another history
+	missing := r.Total + r.Expected.sum() - r.Sent - r.Unrouted - r.Refused.sum()
+	if r.Done && missing > 0 && len(r.Gaps) == 0 { // they were erased, or a restored cluster has another history
 		r.Gaps = []string{fmt.Sprintf("The history has lost %d of the messages since the replay began.", missing)}
 	}
 	return nil
@@ -90,64 +93,76 @@ func (s *Scope) replayPage(ctx context.Context, ms *master, r *Replay) (err erro
 
 // sendReplayed sends the copies of a page, and reports whether it has reached the end. Flow control can stop it without an error.
 func (s *Scope) sendReplayed(ctx context.Context, ms *master, r *Replay, page []history.Consumed) (complete bool, err error) {
-	to, only := ms.replayTarget(&r.ReplayRequest)
-	if to.IsZero() {
-		return false, deletedSubscription(r)
-	}
-	c, err := s.b.senderConn(s.into(ctx), to)
+	copies, err := ms.replayCopies(r, page)
 	if err != nil {
 		return false, err
 	}
-	defer c.Close()
-	producer := "replay " + r.ID
-	c.pipe.producerKey = producerKey{name: producer, stored: producer} // the same for each user who resumes the replay
-	sends, isRepeat := make([]outgoing, 0, len(page)), r.repeatTest()
-	for i := range page {
-		if !isRepeat(page[i].Message) {
-			sends = append(sends, outgoing{msg: ms.replayedCopy(r, &page[i], to, only), only: only, kind: copiedSend,
-				producer: broker.Producer{Name: producer, Sequence: r.Number + uint64(i) + 1}})
+	producer, sends := "replay "+r.ID, make([]outgoing, 0, len(page))
+	for i := range copies {
+		if c := &copies[i]; c.msg != nil {
+			only, err := s.recipientOf(ctx, ms, r, c)
+			if err != nil {
+				return false, err
+			}
+			sends = append(sends, outgoing{msg: c.msg, only: only, kind: copiedSend, producer: broker.Producer{Name: producer, Sequence: r.Number + uint64(i) + 1}})
 		}
 	}
-	patience := time.AfterFunc(replayPatience, c.Cancel) // unlike the end of ctx, it lets sendAll await the submitted sends
-	_, sent, err := c.sendAll(ctx, sends)
-	timedOut := !patience.Stop()
-	running := ctx.Err() == nil && ms.ctx.Err() == nil
-	interrupted := timedOut && running && broker.EndsConnection(err)
-	if r.Sent += sent; err == nil {
-		r.Number, r.Unrouted = r.Number+uint64(len(page)), r.Unrouted+len(sends)-sent
-		return true, nil
+	sent, interrupted, err := s.sendPatiently(ctx, ms, sends)
+	passed := len(page)
+	if err != nil {
+		passed = 0
+		if routed := slices.DeleteFunc(sends, func(o outgoing) bool { return o.msg == nil }); sent > 0 {
+			passed = int(routed[sent-1].producer.Sequence - r.Number)
+		}
 	}
-	if sent > 0 {
-		last := sends[sent-1].producer.Sequence
-		r.After, r.Number = page[last-r.Number-1].Cursor, last
-	}
+	r.advance(page[:passed], copies[:passed], sent)
 	if interrupted {
 		r.Waiting = sent == 0
 		return false, nil
 	}
-	return false, err
+	return err == nil, err
 }
 
-// replayedCopy returns a consumed message as a replay sends it. The copy is due at once, never expires, and is not retained.
-func (ms *master) replayedCopy(r *Replay, consumed *history.Consumed, to message.Destination, only *mailbox) *message.Message {
-	stored := consumed.Message
-	m := ms.identities.asCopy(withoutRecordedTopics(stored))
-	if only != nil && only.durable != nil {
-		to = only.subscribedTopic(stored)
+// sendPatiently returns the number of confirmed sends before the first failure, and whether that failure is the end of replayPatience.
+func (s *Scope) sendPatiently(ctx context.Context, ms *master, sends []outgoing) (sent int, interrupted bool, err error) {
+	if len(sends) == 0 {
+		return 0, false, nil
 	}
-	if !r.To.IsZero() { // as in Copy
-		from := stored.Destination
-		if r.Queue != "" {
-			from = asQueue(r.Queue)
+	c, err := s.b.senderConn(s.into(ctx), sends[0].msg.Destination)
+	if err != nil {
+		return 0, false, err
+	}
+	defer c.Close()
+	producer := sends[0].producer.Name
+	c.pipe.producerKey = producerKey{name: producer, stored: producer} // the same for each user who resumes the replay
+	patience := time.AfterFunc(replayPatience, c.Cancel)               // unlike the end of ctx, it lets sendAll await the submitted sends
+	_, sent, err = c.sendAll(ctx, sends)
+	timedOut := !patience.Stop()
+	running := ctx.Err() == nil && ms.ctx.Err() == nil
+	return sent, timedOut && running && broker.EndsConnection(err), err
+}
+
+// advance moves the replay behind some messages, and counts what has become of them.
+func (p *ReplayProgress) advance(page []history.Consumed, copies []replayCopy, sent int) {
+	for i := range copies {
+		switch c := &copies[i]; {
+		case c.msg != nil:
+			p.Unrouted++
+		case !c.repeat:
+			p.Refused.add(c.refusal)
 		}
-		m = ms.deadLetters.readdressed(m, from, to).Without(message.BrokerPath)
-	} else if m.Destination != to { // a routing rule had forwarded it
-		m.Destination, m.Original = to, cmp.Or(m.Original, m.Destination)
+		p.After = page[i].Cursor
 	}
-	if ms.retained.retains(m) {
-		m = m.Without(broker.PropRetain)
+	p.Number, p.Sent, p.Unrouted = p.Number+uint64(len(page)), p.Sent+sent, p.Unrouted-sent
+}
+
+// replayedMessage returns a new copy of a consumed message, with its old destination. The copy is due at once, and never expires.
+func (ms *master) replayedMessage(r *Replay, consumed *history.Consumed) *message.Message {
+	m := withoutRecordedTopics(consumed.Message).Without(propReplayOriginal)
+	if r.NewIDs {
+		m = ms.identities.renamed(m.With(propReplayOriginal, m.JMSMessageID()))
 	}
-	m = m.With(propReplay, r.ID).With(propReplaySource, r.Source()).With(propReplayConsumed, consumed.At.UnixMilli())
+	m = ms.identities.asCopy(m).With(propReplay, r.ID).With(propReplaySource, placeName(&consumed.Place)).With(propReplayConsumed, consumed.At.UnixMilli())
 	if _, fired := m.Property(propJob); !fired { // a job id already prevents scheduling
 		m.Properties = slices.DeleteFunc(m.Properties, requestsSchedule)
 	}
@@ -155,17 +170,30 @@ func (ms *master) replayedCopy(r *Replay, consumed *history.Consumed, to message
 	return m
 }
 
+// renamed returns m, which belongs to the caller, with a new JMSMessageID.
+func (ids *identities) renamed(m *message.Message) *message.Message {
+	if m.ID = ids.repeatID(); m.Native != nil {
+		native := *m.Native
+		native.ID, m.Native = "", &native
+	}
+	return m
+}
+
 // repeatTest returns a test for the copy of an earlier replay whose original this replay sends too.
-func (r *Replay) repeatTest() func(*message.Message) bool {
-	source := r.Source()
-	sel, err := selector.Parse(r.Selector) // History reports an invalid selector
-	return func(m *message.Message) bool {
+func (r *Replay) repeatTest() func(*history.Consumed) bool {
+	filter, err := HistoryFilter(new(r.query())) // History reports an invalid selector
+	return func(c *history.Consumed) bool {
+		m := c.Message
 		value, _ := m.Property(propReplayConsumed)
 		consumed, marked := value.(int64)
-		ownCopy := marked && m.Identity != "" && textProperty(m, propReplaySource) == source // a client's message has no identity
+		ownCopy := marked && m.Identity != "" && textProperty(m, propReplaySource) == placeName(&c.Place) // a client's message has no identity
 		if !ownCopy || consumed < r.From.UnixMilli() {
 			return false
 		}
-		return r.Selector == "" || err == nil && selects(sel, m.Without(propReplay).Without(propReplaySource).Without(propReplayConsumed))
+		original := m.Without(propReplay).Without(propReplaySource).Without(propReplayConsumed).Without(propReplayOriginal)
+		if id := textProperty(m, propReplayOriginal); id != "" {
+			original.ID, original.Native = id, nil
+		}
+		return err == nil && (filter.Header == nil || filter.Header(&c.Place, original))
 	}
 }

@@ -270,7 +270,9 @@ func (s *shard) settle(x *exit) {
 	}
 	if e.Volatile {
 		x.msg, _ = e.Value.(*message.Message)
-		x.countVolatile(1)
+		if x.countVolatile(1); x.reason == ledger.Acknowledged {
+			box.volatileConsumed.include(max(x.at, s.time))
+		}
 	}
 	box.forgetDelay(e)
 	box.forgetPin(e)

@@ -69,11 +69,16 @@ func (ss *sessions) restoreNoLocal(ctx context.Context, client string) {
 
 // fromOthers is the condition of a queue or durable subscription that omits the messages of one client.
 func (b *mailbox) fromOthers(_ *message.Message, from *localConn) bool {
-	client := b.omitsClient.Load()
-	if b.durable != nil && b.noLocal() {
-		client = &b.durable.Client
-	}
+	client := b.omittedClient()
 	return client == nil || from == nil || *client != from.localClient()
+}
+
+// omittedClient returns the id of that client, or nil.
+func (b *mailbox) omittedClient() *string {
+	if b.durable != nil && b.noLocal() {
+		return &b.durable.Client
+	}
+	return b.omitsClient.Load()
 }
 
 // noLocal reports whether a durable subscription leaves out the messages of its own client.

@@ -45,11 +45,14 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, m
 // matching destinations, as the user expects, but create one that is named like the pattern.
 func (c *call) checkNoPattern(to message.Destination) error {
 	b, err := c.broker()
-	if err != nil || !wildcard.IsPattern(to.Name) {
+	if err != nil {
 		return err
 	}
-	if _, exists := b.Destination(to); !exists {
-		return model.BadField("to", "%s has a wildcard: name one queue or topic", to)
+	all, _ := to.Split() // the broker reports a malformed list
+	for _, one := range all {
+		if _, exists := b.Destination(one); !exists && wildcard.IsPattern(one.Name) {
+			return model.BadField("to", "%s has a wildcard: name one queue or topic", one)
+		}
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ A Selection needs "places" (the "place" of browsed messages), "id", "selector", 
 
 A path below /preview runs the checks of a request and changes nothing.
 
-A list of consumed messages is complete only if none of its pages has "gaps". To replay such messages, post a NewReplay to /replays, repeat /replays/{id}/continue until the answer is "done", and delete the replay. Each of these requests is safe to repeat, also at another master. If a replay with the same source, filters and target is unfinished, /replays returns it if the period or the "label" is the same too. Otherwise "unfinished" must be "resume" or "restart".
+A list of consumed messages is complete only if none of its pages has "gaps". To replay such messages, post a NewReplay to /replays, repeat /replays/{id}/continue until the answer is "done", and delete the replay. It is complete if it has no "gaps", no "omissions" and no "unrouted" messages. Each of these requests is safe to repeat, also at another master. If a replay with the same source, filters and target is unfinished, /replays returns it if the period or the "label" is the same too. Otherwise "unfinished" must be "resume" or "restart".
 
 A request for dead letter groups reads one section of a queue. Repeat it with "next" as "after" and the same "upTo", and add up "messages" for each "id". The sums are lower bounds if a section had more groups than "limit". An "id" stays valid after a change of master.
 

@@ -62,11 +62,11 @@ func (s *Session) replayer() (*master.Scope, error) {
 }
 
 func describeReplay(q *master.ReplayRequest) string {
-	text := q.Source() + describeSelection(&master.Selection{Selector: q.Selector})
-	if q.CorrelationID != "" {
-		text += fmt.Sprintf(" with the correlation id %q", q.CorrelationID)
+	text := q.Source() + describeSelection(&master.Selection{Filter: q.Filter()}) + " to " + q.Target()
+	if q.NewIDs {
+		text += " with new ids"
 	}
-	return text + " to " + q.Target()
+	return text
 }
 
 func describeProgress(r *master.Replay) string {

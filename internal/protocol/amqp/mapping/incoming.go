@@ -137,10 +137,7 @@ func keyText(k any) string {
 func (i incoming) properties(p *wire.Properties) {
 	m := i.m
 	i.add(propProperties, true)
-	if id, ok := idText(p.MessageID); ok && len(id) <= jms.LongestField {
-		if !strings.HasPrefix(id, "ID:") {
-			id = "ID:" + id
-		}
+	if id, ok := jmsID(p.MessageID); ok {
 		m.Native = &message.Native{ID: id, Form: message.Lost}
 	}
 	if id, ok := idText(p.CorrelationID); ok {
@@ -170,6 +167,17 @@ func (i incoming) properties(p *wire.Properties) {
 	if p.ReplyToGroupID.Set {
 		i.add(propReplyToGroupID, p.ReplyToGroupID.Value)
 	}
+}
+
+// jmsID returns the JMSMessageID for the id that a sender has chosen.
+func jmsID(sent any) (id string, ok bool) {
+	if id, ok = idText(sent); !ok || len(id) > jms.LongestField {
+		return "", false
+	}
+	if !strings.HasPrefix(id, "ID:") {
+		id = "ID:" + id
+	}
+	return id, true
 }
 
 // senderID returns the message id set by the sender, or "".

@@ -98,6 +98,19 @@ func TestUpdates(t *testing.T) {
 	}
 }
 
+func TestReplayCanReplaceTheSendersID(t *testing.T) {
+	sent := wire.AppendMessage(nil, &wire.Message{Properties: &wire.Properties{MessageID: uint64(7)}, Body: wire.Value{Value: "x"}})
+	kept := stored(t, JMS.Message(sent, 0, now)).With(propReplay, "r")
+	renamed, native := *kept, *kept.Native
+	renamed.ID, renamed.Native, native.ID = "ID:new", &native, ""
+	for m, want := range map[*message.Message]any{kept: uint64(7), &renamed: "ID:new"} {
+		got, err := wire.DecodeMessage(deliver(stored(t, m.WithIdentity("ID:copy-1")), 0))
+		if err != nil || got.Properties.MessageID != want {
+			t.Errorf("got %+v and %v, want the id %v", got, err, want)
+		}
+	}
+}
+
 func TestIdentifiers(t *testing.T) {
 	for _, id := range []any{"", "x", "AMQP_ULONG:7", "AMQP_STRING:x", uint64(1 << 63), []byte{0xab}, []byte{}, wire.UUID{1, 0xff}} {
 		text, ok := idText(id)

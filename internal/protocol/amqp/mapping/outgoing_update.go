@@ -16,7 +16,10 @@ const (
 	fieldExpiry = 8
 )
 
-const propJob = "scheduledJobId"
+const (
+	propJob    = "scheduledJobId"
+	propReplay = "QuorateReplay"
+)
 
 // changed reports whether the broker has changed the expiration or the properties of a message from an AMQP client.
 func (o outgoing) changed() bool {
@@ -85,7 +88,7 @@ func (o outgoing) update(sections []byte) []byte {
 		sections = wire.Splice(sections, w.Sections, wire.TypeApplicationProperties, func(all [][]byte) [][]byte { return append(all, added...) })
 	}
 	p := w.Properties
-	if p != nil && p.MessageID != nil && repetition && o.m.Native.ID == "" {
+	if p != nil && p.MessageID != nil && o.hasNewID(p.MessageID, repetition) {
 		sections = withField(sections, w, fieldID, o.m.ID)
 		if w, err = wire.DecodeLeniently(sections); err != nil {
 			return sections
@@ -98,6 +101,15 @@ func (o outgoing) update(sections []byte) []byte {
 		return withField(sections, w, fieldExpiry, nil)
 	}
 	return withField(sections, w, fieldExpiry, wire.Timestamp(o.m.Expiration))
+}
+
+// hasNewID reports whether the broker has replaced the id that the sender chose, for a repetition or in a replay.
+func (o outgoing) hasNewID(sent any, repetition bool) bool {
+	if _, replayed := o.m.Property(propReplay); replayed {
+		id, ok := jmsID(sent)
+		return ok && id != o.m.JMSMessageID()
+	}
+	return repetition && o.m.Native.ID == ""
 }
 
 // withoutSchedule returns sections without the annotations and properties that describe a job. w is the decoded form of sections.
