@@ -107,9 +107,9 @@ func (l *Log) isObsolete(s *segment) bool {
 	return slices.Contains(l.mu.obsolete, s)
 }
 
-// sweep removes the obsolete segments that have no readers and syncs the directory. It may keep one
+// disposeObsolete removes the obsolete segments that have no readers and syncs the directory. It may keep one
 // file as the spare.
-func (l *Log) sweep() error {
+func (l *Log) disposeObsolete() error {
 	removed, err := l.removeObsolete(l.keepAsSpare)
 	if removed {
 		if err := l.w.dirFD.Sync(); err != nil {

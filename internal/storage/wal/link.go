@@ -78,11 +78,3 @@ func (l *Log) Locate(i Index) (data []byte, offset int64, err error) {
 	}
 	return r.out[0].Data, r.offset + dataOffset, nil
 }
-
-// assumeLinked keeps segments from being recycled. An earlier process may have linked any of its segments,
-// even the last one, whose successor may be lost.
-func assumeLinked(segments []*segment) {
-	for _, s := range segments {
-		s.linked = true
-	}
-}

@@ -137,7 +137,7 @@ func (l *Log) repair(img *image) error {
 }
 
 func (l *Log) adopt(img *image) {
-	assumeLinked(img.segments)
+	l.stopRecycling() // an earlier process may have linked any segment, even the last one, whose successor may be lost
 	l.mu.segments = img.segments
 	l.mu.terms = img.terms
 	l.mu.last = img.last

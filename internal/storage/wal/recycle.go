@@ -11,7 +11,7 @@ import (
 
 // A spare is the file of a dropped segment that is kept for reuse by the next segment. Its blocks
 // are already allocated, so a sync writes only data, with no inode update and no zero fill. Its old
-// contents are harmless, because the record checksums and the marks depend on the old salt.
+// contents are never read as records, because the record checksums and the marks depend on the old salt.
 type spare struct {
 	size  int64 // file size; 0 if there is no spare
 	ready bool  // the rename to spareName is durable, so the file may be overwritten
@@ -26,7 +26,8 @@ func (s spare) salt() uint64 { return newSalt(s.ready) }
 // keepAsSpare turns the file of an obsolete segment without readers into the spare, if the file has
 // full size, is neither linked nor lent, and there is no spare yet. Only the writer calls it.
 func (l *Log) keepAsSpare(s *segment) (bool, error) {
-	if !l.opts.Recycle || l.w.closed || s.linked || s.size < l.opts.SegmentSize {
+	reusable := s.seq >= l.w.recycleSeq && !s.linked && s.size >= l.opts.SegmentSize
+	if !l.opts.Recycle || l.w.closed || !reusable {
 		return false, nil
 	}
 	if s.lent.Load() {
@@ -44,6 +45,39 @@ func (l *Log) keepAsSpare(s *segment) (bool, error) {
 	}
 	l.w.spare = spare{size: s.size}
 	return true, nil
+}
+
+// stopRecycling keeps all existing segments from becoming the spare, including those that are lent.
+func (l *Log) stopRecycling() {
+	l.w.recycleSeq = l.w.active.seg.seq + 1
+	clear(l.w.lent)
+}
+
+func (l *Log) removeSpare() error {
+	if l.w.spare.size == 0 {
+		return nil
+	}
+	l.w.spare = spare{}
+	if err := l.fs.Remove(l.path(spareName)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// removeOldData durably removes what follows the last record of a recycled segment that is about to end.
+// The store or a borrower may keep the file, and neither knows which messages those bytes belong to.
+func (l *Log) removeOldData() error {
+	w := &l.w.active
+	if !w.seg.reused() || w.size == w.end {
+		return nil
+	}
+	if err := w.truncate(); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	w.seg.size = w.size
+	l.mu.Unlock()
+	return w.file.Sync()
 }
 
 // tempFile returns the path and current size of the file in which to build a new segment.

@@ -18,8 +18,27 @@ func (l *Log) Abandon() error {
 	if err := l.usable(); err != nil {
 		return err
 	}
-	assumeLinked(l.mu.segments)
+	l.stopRecycling()
 	return l.rotateFull(l.mu.state)
+}
+
+// Cut returns the last entry, and separates the entries up to it from all later ones. Once TruncateFront
+// has dropped them, no file of the log has their bytes.
+func (l *Log) Cut() (Index, error) {
+	l.w.Lock()
+	defer l.w.Unlock()
+	if err := l.usable(); err != nil {
+		return 0, err
+	}
+	l.stopRecycling()
+	if err := l.removeSpare(); err != nil {
+		return 0, l.fail("remove the spare segment", err)
+	}
+	if s := l.w.active.seg; s.first > l.mu.last && !s.reused() {
+		l.disposeObsolete() // a failed removal is retried later
+		return l.mu.last, nil
+	}
+	return l.mu.last, l.rotateFull(l.mu.state)
 }
 
 // rotate starts a new segment at entry first. prevTerm is the term of the preceding entry. Existing
@@ -36,6 +55,9 @@ func (l *Log) rotate(first Index, prevTerm uint64, st State) error {
 
 // replace keeps the given number of oldest segments, drops the others, and appends a new segment.
 func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
+	if err := l.removeOldData(); err != nil {
+		return l.fail("segment "+l.w.active.seg.name, err)
+	}
 	h := header{seq: l.w.active.seg.seq + 1, salt: l.w.spare.salt(), first: first, prevTerm: prevTerm, state: st}
 	h.oldestSeq = h.seq
 	if kept > 0 {
@@ -67,7 +89,7 @@ func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	}
 	l.mu.last = first - 1
 	l.mu.Unlock()
-	l.sweep() // a failed removal is retried later
+	l.disposeObsolete() // a failed removal is retried later
 	return nil
 }
 
@@ -92,7 +114,7 @@ func (l *Log) TruncateFront(i Index) error {
 			return err
 		}
 	}
-	return l.sweep()
+	return l.disposeObsolete()
 }
 
 // dropFront makes segment n the first segment. It syncs that change before any file is removed,
@@ -136,11 +158,11 @@ func (l *Log) Reset(after Index, term uint64) error {
 	if st.Commit = after; term > st.Term {
 		st.Term, st.Vote = term, 0
 	}
-	assumeLinked(l.mu.segments) // the store may have kept the log that a snapshot replaces
+	l.stopRecycling() // the store may have kept the log that a snapshot replaces
 	return l.replace(0, after+1, term, st)
 }
 
-// markObsoleteLocked queues segments for removal by sweep.
+// markObsoleteLocked queues segments for removal by disposeObsolete.
 func (l *Log) markObsoleteLocked(segments []*segment) {
 	l.mu.obsolete = append(l.mu.obsolete, segments...)
 }

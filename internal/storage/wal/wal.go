@@ -102,12 +102,13 @@ type Log struct {
 	// w guards the writer's private state. It is held during I/O.
 	w struct {
 		sync.Mutex
-		active writer
-		spare  spare
-		lent   map[Index]int64 // the sizes of the dropped segments that can be recycled when they are returned
-		dirFD  vfs.File
-		lock   io.Closer
-		closed bool
+		active     writer
+		spare      spare
+		recycleSeq uint64          // the segments with a lower sequence number are never recycled
+		lent       map[Index]int64 // the sizes of the dropped segments that can be recycled when they are returned
+		dirFD      vfs.File
+		lock       io.Closer
+		closed     bool
 	}
 
 	// mu guards the state that readers use. It is never held during I/O. The lock order is w, mu,
@@ -212,7 +213,7 @@ func (l *Log) Close() error {
 		err = l.closeClean()
 	}
 	l.w.closed = true
-	l.sweep()
+	l.disposeObsolete()
 	l.pool.close()
 	if cerr := l.w.active.close(); err == nil && cerr != nil {
 		err = fmt.Errorf("close log: %w", cerr)

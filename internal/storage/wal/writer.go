@@ -104,6 +104,16 @@ func (w *writer) put(b []byte, at int64) error {
 	return nil
 }
 
+// truncate removes the bytes after the last record. The files of the operating system can do that,
+// although vfs.File has no such method. Other files are overwritten with zeros.
+func (w *writer) truncate() error {
+	if f, ok := w.file.(interface{ Truncate(int64) error }); ok {
+		w.size = w.end
+		return f.Truncate(w.end)
+	}
+	return w.put(make([]byte, w.size-w.end), w.end)
+}
+
 func roundUp(n, to int64) int64 { return (n + to - 1) / to * to }
 
 var zeroBlock [blockSize]byte
