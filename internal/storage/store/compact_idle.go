@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -85,8 +84,8 @@ func (t *idleCompactor) succeeded(err error) bool {
 	return err == nil
 }
 
-// step compacts one part of the index if there is enough garbage. It reports whether another step
-// should follow immediately.
+// step compacts one part of the index if there is enough garbage, or else for a sweep. It reports
+// whether another step should follow immediately.
 func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	if t.s.failed.Load() != nil || ctx.Err() != nil {
 		return false
@@ -98,10 +97,13 @@ func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	u.Used += u.Bin
 	u.Disk -= max(u.Retained-ix.retained.live.Load(), 0) // compactions do not free retained segments
 	busy := !t.quiet.Load() && u.Disk-u.Used < min(t.s.garbageLimit.Load(), busyGarbage+u.Used/4)
-	if busy || !hasGarbage(u.Disk, u.Used, t.s.o.minGarbage) {
-		return false
+	var err error
+	if !busy && hasGarbage(u.Disk, u.Used, t.s.o.minGarbage) {
+		more, err = ix.compactStep(ctx)
 	}
-	more, err := ix.compactStep(ctx)
+	if !more && err == nil {
+		more, err = ix.sweepStep(ctx)
+	}
 	return t.succeeded(err) && more
 }
 
@@ -115,17 +117,26 @@ func (t *idleCompactor) poll(ctx context.Context) {
 	idle := t.quiet.Load() && s.mu.active.freed >= s.o.minGarbage/4 && s.mu.closing == nil
 	t.seen = s.mu.applied
 	s.mu.RUnlock()
-	if idle && s.applying.TryLock() { // do not block on the lock: its holder may be waiting for this goroutine, the writer
-		s.mu.RLock()
-		free := s.mu.closing == nil && !s.inEntry
-		s.mu.RUnlock()
-		if free {
-			s.closeGeneration(nil)
-		}
-		s.applying.Unlock()
+	if idle {
+		s.tryCloseGeneration()
 	}
 	t.start(ctx)
 	s.garbageLimit.Store(t.garbageLimit())
+}
+
+// tryCloseGeneration is closeGeneration for the writer. It does nothing if it would have to wait, because
+// the holder of Store.applying may be waiting for the writer.
+func (s *Store) tryCloseGeneration() {
+	if !s.applying.TryLock() {
+		return
+	}
+	defer s.applying.Unlock()
+	s.mu.RLock()
+	free := s.mu.closing == nil && !s.inEntry
+	s.mu.RUnlock()
+	if free {
+		s.closeGeneration(nil)
+	}
 }
 
 // maxGarbage is the most space that consumed messages may occupy on a large disk before a
@@ -155,11 +166,28 @@ func (ix *index) compactStep(ctx context.Context) (bool, error) {
 	if ix.cleaned.Swap(false) {
 		return true, ix.flushMemtable(ctx)
 	}
-	lo, hi, err := ix.nextCompactionRange()
-	if lo == nil || err != nil {
+	levels, err := ix.levels()
+	if err != nil {
 		return false, err
 	}
-	return true, ix.unlessAborted(func() error { return ix.db.Compact(ctx, lo, hi, false) })
+	return ix.compactDeletions(ctx, levels)
+}
+
+// levels returns the tables of each level.
+func (ix *index) levels() ([][]pebble.SSTableInfo, error) {
+	return await(ix, func() ([][]pebble.SSTableInfo, error) { return ix.db.SSTables() })
+}
+
+// compactDeletions compacts one of the given tables that has deletions. It reports whether there was one.
+//
+// It names only the first key of the table. That moves the table down one level, where Pebble splits it into parts that
+// overlap little of the next level. The whole range would join those parts again, and rewrite the backlog between them.
+func (ix *index) compactDeletions(ctx context.Context, levels [][]pebble.SSTableInfo) (bool, error) {
+	t := nextToCompact(levels)
+	if t == nil {
+		return false, nil
+	}
+	return true, ix.unlessAborted(func() error { return ix.db.Compact(ctx, t.Smallest.UserKey, successor(t.Smallest.UserKey), false) })
 }
 
 // flushMemtable writes the memtable to a table and waits for the result.
@@ -178,35 +206,16 @@ func (ix *index) flushMemtable(ctx context.Context) error {
 	}
 }
 
-// nextCompactionRange returns the key range of a table that contains deletions and is above the
-// lowest level, or nil if there is no such table. The table overlaps only a bounded part of the
-// next level, so compacting it needs little free space.
-//
-// A newly flushed table is an exception, because it may span all keys. For such a table the
-// returned range is a single key. That is enough to move the table down one level, where it is
-// split.
-func (ix *index) nextCompactionRange() (lo, hi []byte, err error) {
-	levels, err := await(ix, func() ([][]pebble.SSTableInfo, error) { return ix.db.SSTables() })
-	if err != nil {
-		return nil, nil, err
-	}
-	for level := len(levels) - 2; level >= 0; level-- {
-		var best *pebble.SSTableInfo
+// nextToCompact returns a table that contains deletions and is above the lowest level, or nil.
+func nextToCompact(levels [][]pebble.SSTableInfo) (best *pebble.SSTableInfo) {
+	for level := len(levels) - 2; level >= 0 && best == nil; level-- {
 		for i := range levels[level] {
 			if t := &levels[level][i]; t.TableStats.NumDeletions > 0 && (best == nil || reclaimableBytes(t) > reclaimableBytes(best)) {
 				best = t
 			}
 		}
-		switch {
-		case best == nil:
-			continue
-		case level == 0:
-			lo = best.Smallest.UserKey
-			return lo, append(bytes.Clone(lo), 0), nil
-		}
-		return best.Smallest.UserKey, append(bytes.Clone(best.Largest.UserKey), 0), nil
 	}
-	return nil, nil, nil
+	return best
 }
 
 // reclaimableBytes estimates the number of bytes that the deletions in a table will free.

@@ -22,7 +22,7 @@ func (ix *index) mergeSmallTables(ctx context.Context) (bool, error) {
 	if p := ix.splits.Load(); p == nil || len(*p) == 0 {
 		return false, nil
 	}
-	levels, err := await(ix, func() ([][]pebble.SSTableInfo, error) { return ix.db.SSTables() })
+	levels, err := ix.levels()
 	if err != nil {
 		return false, err
 	}

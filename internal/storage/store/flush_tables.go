@@ -126,8 +126,8 @@ func (t *tables) abandon(err error) error {
 	return err
 }
 
-// sweep removes tables and linked segments that a crash left behind.
-func (ix *index) sweep() error {
+// removeLeftovers removes tables and linked segments that a crash left behind.
+func (ix *index) removeLeftovers() error {
 	if err := ix.retained.removeUnusedFiles(); err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ type index struct {
 	bodies      readAhead // never stale, because an index never reuses the key of a body
 	catalog     catalog
 	damage      damageList
+	sweep       tableSweep
 	hasHoles    bool // see markHoles; only the writer uses it
 	compactions *compactionScheduler
 	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
@@ -84,7 +85,7 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 		err = ix.retained.checkFiles()
 	}
 	if err == nil {
-		err = ix.sweep()
+		err = ix.removeLeftovers()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open index %s: %w", fs.PathBase(dir), err), ix.close())

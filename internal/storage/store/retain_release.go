@@ -66,6 +66,8 @@ func (w *writer) chooseRelease(r *retainedLog, quiet, overLimit bool) []*retaine
 	switch {
 	case len(empty) > 0:
 		return empty
+	case r.generations[0].index <= w.sweptLow: // any segment may have messages that have left, also of other queues
+		return []*retainedGeneration{r.generations[0]}
 	case sparsest.bytes > 2*sparsest.live && (quiet || garbage > busyGarbage):
 		return []*retainedGeneration{sparsest}
 	case overLimit || time.Since(w.lastBurst) >= w.s.o.RetainTime:

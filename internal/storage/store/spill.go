@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -62,7 +63,8 @@ type Spill struct {
 		lists      map[uint64]*spillList
 		lost       map[uint64]*SpillLostError // lists lost with a failed index; each is reported once
 		bytes      int64
-		freed      int64 // bytes removed since the last reclaim
+		freed      int64     // bytes removed since the last reclaim
+		swept      time.Time // see Sweep
 		compacting bool
 		closed     bool
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 )
 
 // spillReclaimBytes is the number of removed bytes after which disk space is reclaimed explicitly.
@@ -17,7 +18,30 @@ func (s *Spill) reclaimBytes() int64 { return cmp.Or(s.o.reclaimBytes, spillRecl
 func (s *Spill) freeLocked(bytes int64) {
 	s.mu.bytes -= bytes
 	s.mu.freed += bytes
-	if s.mu.freed < s.reclaimBytes() || s.mu.compacting || s.mu.closed || s.mu.ix == nil {
+	if s.mu.freed >= s.reclaimBytes() {
+		s.startReclaimLocked()
+	}
+}
+
+// Sweep removes from the files, in the background, the messages that were removed before a sweep began. It must
+// be called regularly with the time of the latest sweep, because only a call resumes work that has failed.
+func (s *Spill) Sweep(began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isNew := !began.Equal(s.mu.swept)
+	if s.mu.swept = began; s.mu.ix == nil {
+		return
+	}
+	if isNew {
+		s.mu.ix.sweep.requested.Add(1)
+	}
+	if s.mu.ix.sweep.isDue() {
+		s.startReclaimLocked()
+	}
+}
+
+func (s *Spill) startReclaimLocked() {
+	if s.mu.compacting || s.mu.closed || s.mu.ix == nil {
 		return
 	}
 	s.mu.freed, s.mu.compacting = 0, true
@@ -27,7 +51,7 @@ func (s *Spill) freeLocked(bytes int64) {
 
 // reclaim frees disk space. If the spill is empty, it removes the whole index. Otherwise it flushes
 // the range deletions, so that whole tables can be dropped, and compacts tables that are mostly
-// garbage.
+// garbage, or that a sweep needs.
 func (s *Spill) reclaim() {
 	defer s.background.Done()
 	ix, empty, live := s.indexToReclaim()
@@ -70,6 +94,9 @@ func (s *Spill) compact(ix *index, live int64) error {
 	err := ix.flushMemtable(s.ctx)
 	for more := true; more && err == nil && hasGarbage(ix.diskUsage(), live, s.reclaimBytes()); {
 		more, err = ix.compactStep(s.ctx)
+	}
+	for more := true; more && err == nil; {
+		more, err = ix.sweepStep(s.ctx)
 	}
 	return err
 }

@@ -47,6 +47,7 @@ type Store struct {
 	once         sync.Once
 	counter      atomic.Uint64 // numbers uploads and staged transactions
 	low          atomic.Uint64 // see Low; written with mu held
+	sweepTo      atomic.Uint64 // see Sweep
 
 	applying sync.Mutex        // held while an entry's batch is applied or a generation closes
 	settled  *sync.Cond        // uses applying; signaled between two log entries

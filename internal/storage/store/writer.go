@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // writer is the only goroutine that writes to the index. It writes closed generations. Between them
@@ -18,6 +19,8 @@ type writer struct {
 
 	lastBurst time.Time // when the last generation of a burst was written, or the writer started
 	nextLink  time.Time // no log segment is linked before this time; see linkRetry
+	swept     wal.Index // the argument of the last Store.Sweep that this run of the writer has begun
+	sweptLow  wal.Index // Store.Low at that time; the retained generations up to this entry are released
 }
 
 // A flushJob is a closed generation to write, with an optional function to call afterward.
@@ -29,6 +32,7 @@ type flushJob struct {
 func (w *writer) start(s *Store) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.s, w.jobs, w.lastBurst = s, make(chan flushJob, 1), time.Now()
+	w.swept, w.sweptLow = 0, 0 // the index of a snapshot has the sender's garbage
 	done := make(chan struct{})
 	s.mu.RLock()
 	aborted := s.mu.ix.aborted
@@ -101,6 +105,7 @@ func (w *writer) run(ctx context.Context) {
 		case <-retry:
 			repair()
 		case <-tick.C:
+			w.pollSweep()
 			t.poll(ctx)
 			scheduleRelease()
 		case <-release:
