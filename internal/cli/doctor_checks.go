@@ -47,6 +47,7 @@ var checks = []check{
 	{"network", "round trips from the master of more than 200 ms", eachNode(checkRoundTrips)},
 	{"backups", "no backup, or an old one", checkBackups},
 	{"standby", "a standby site that lags, or has been silent for a minute", checkStandby},
+	{"leftovers", "directories with old messages that a node has set aside", eachNode(checkLeftovers)},
 	{"disk", "a disk or a store limit that is nearly full", checkSpace},
 	{"memory", "less memory than one and a half times broker.memory", eachNode(checkMemory)},
 	{"files", "a low limit of open files", eachNode(checkOpenFiles)},
@@ -245,6 +246,13 @@ func checkToken(p *patient, report found) {
 func checkSecrets(p *patient, report found) {
 	for _, file := range p.inspection.ExposedSecrets {
 		report(p.name, "Every user of the machine can read the key, token or password in "+file+".", "Run chmod o-r on the file, and make sure that the node's user can still read it.")
+	}
+}
+
+func checkLeftovers(p *patient, report found) {
+	for _, dir := range p.inspection.SetAside {
+		report(p.name, "The directory "+dir+" has messages that no erasure reaches, and that the cluster may lack.",
+			"Retrieve the messages that you need as in docs/recovery.md, and then delete the directory. Keep it while the node is damaged.")
 	}
 }
 

@@ -21,6 +21,8 @@ type Inspection struct {
 	RoundTrips map[string]int64 `json:"roundTripMillis,omitempty"`  // to each connected slave; only on the master
 	ClockAhead int64            `json:"clockAheadMillis,omitempty"` // of the machine's clock, if the node uses the time of other nodes instead
 
+	SetAside []string `json:"setAside,omitempty"` // directories with old data, which no erasure reaches
+
 	FileServer      string `json:"fileServer,omitempty"` // the host that has the store, if that is on a network file system
 	DiskSize        int64  `json:"diskSizeBytes"`        // -1 if unknown
 	DiskRoom        int64  `json:"diskRoomBytes"`        // available for messages

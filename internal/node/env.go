@@ -38,6 +38,7 @@ type World struct {
 	OpenReplica func(replica.Config) (*replica.Node, error)
 
 	preferenceTimes preferenceTimes // shortened by tests
+	sweepPoll       time.Duration   // shortened by tests
 }
 
 func (w World) withDefaults() World {

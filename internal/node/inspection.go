@@ -19,7 +19,7 @@ func (n *Node) Inspect() console.Inspection {
 		Protections: n.guard.Load().Protections(), Token: cfg.Store.SecurityToken != "", PlainPorts: cfg.PlainPorts(),
 		ExposedSecrets: cfg.ExposedSecrets(secrets...), RoundTrips: n.roundTrips(),
 		MemoryLimit: cfg.MemoryLimit, Memory: cfg.GrantedMemory(), OpenFilesLimit: n.files.limit, ConnectionLimit: n.files.clients,
-		ClockAhead: n.clock.Ahead().Milliseconds(),
+		ClockAhead: n.clock.Ahead().Milliseconds(), SetAside: n.setAsideDirs(),
 	}
 	if next, err := n.readConfig(); err == nil { // the operator corrects the files, and the next start reads them
 		report = next.Report()

@@ -210,6 +210,7 @@ func (n *Node) run(ctx context.Context) error {
 	run("restart", n.limitRestart)
 	run("repair", n.runRepair)
 	run("disk space", n.watchDiskSpace)
+	run("sweeps", n.runSweeps)
 	run("scrubber", func(ctx context.Context) error { return n.runScrubber(ctx, n) })
 	run("daily verification", n.verifyDaily)
 	run("copies", n.backups.Run)

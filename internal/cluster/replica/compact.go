@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"math"
 
 	"go.etcd.io/raft/v3"
@@ -18,7 +20,7 @@ import (
 // the member will need a snapshot. For a connected member that is catching up, at least
 // CatchUpBytes of log are kept, because the member needs the entries that follow its snapshot.
 // Without those entries it would need another snapshot, and under load it would never catch up.
-// Both amounts give way on a tight disk; see LimitLog.
+// Both amounts give way on a tight disk; see LimitLog. After ExpireLog, only the second applies.
 //
 // compact never drops entries that the Machine needs. It also keeps the entries that raft does not
 // yet count as applied, because raft scans them for configuration changes when the node starts an
@@ -31,14 +33,17 @@ func (l *loop) compact() {
 	l.n.mark.update(func(m *watermark) { m.State = low })
 	all, catchingUp := l.retention()
 	within := func(bytes int64) wal.Index { return l.n.wal.Tail(bytes) - 1 }
-	all = min(all, wal.Index(l.n.retainAbove.Load()))
+	expired := wal.Index(l.n.expired.Load())
+	all = max(min(all, wal.Index(l.n.retainAbove.Load())), expired)
+	if l.leader == 0 { // no member can be catching up
+		catchingUp = expired
+	}
 	keep := min(low, max(all, within(l.logBytes())), max(catchingUp, within(l.catchUpBytes())))
 	keep = max(keep, min(low, l.damage.discard))
 	if keep+1 <= l.n.wal.FirstIndex() || keep <= l.dropped {
 		return
 	}
 	l.dropped = keep
-	l.notifier.flushWrite(l.n) // the log keeps the entries above its stored commit index
 	l.n.writer.push(writeTask{call: func() error { return l.n.dropFront(keep) }})
 }
 
@@ -49,6 +54,31 @@ func (l *loop) logBytes() int64 { return l.capToDisk(l.n.cfg.Limits.LogBytes) }
 // overrides Limits.LogBytes and Limits.CatchUpBytes while it is lower.
 func (n *Node) LimitLog(bytes int64) { n.logCeiling.Store(bytes) }
 
+// CutLog ends the active segment, and returns its last entry; see [wal.Log.Cut]. The log drops the segments up
+// to there as soon as the Machine, the members and the readers have their entries.
+func (n *Node) CutLog(ctx context.Context) (wal.Index, error) {
+	cut := make(chan wal.Index, 1)
+	n.writer.push(writeTask{call: func() error {
+		last, err := n.wal.Cut()
+		if err != nil {
+			return fmt.Errorf("end the segment: %w", err)
+		}
+		n.inbox.call(func(l *loop) { l.dropped = 0 }) // the same truncation now removes more
+		cut <- last
+		return nil
+	}})
+	select {
+	case last := <-cut:
+		return last, nil
+	case <-ctx.Done(): // a failed writer runs no more tasks
+		return 0, ctx.Err()
+	}
+}
+
+// ExpireLog stops keeping the entries up to upTo for readers, and for members that are down or lag. A member that
+// is catching up still gets them, because it might otherwise need one snapshot after another.
+func (n *Node) ExpireLog(upTo wal.Index) { n.expired.Store(uint64(upTo)) }
+
 // capToDisk applies LimitLog to a log size limit. The result is at least one segment.
 func (l *loop) capToDisk(bytes int64) int64 {
 	return max(min(bytes, l.n.logCeiling.Load()), l.n.cfg.Limits.SegmentBytes)
@@ -57,6 +87,12 @@ func (l *loop) capToDisk(bytes int64) int64 {
 // dropFront drops the log up to and including upTo. A file that cannot be removed only wastes
 // space, so dropFront logs the error. The log retries the removal at the next truncation.
 func (n *Node) dropFront(upTo wal.Index) error {
+	if st := n.wal.State(); st.Commit < upTo { // the log keeps the entries above its stored commit index, which may lag
+		st.Commit = min(upTo, n.wal.LastIndex())
+		if err := n.wal.Append(&st, nil); err != nil {
+			return err
+		}
+	}
 	err := n.wal.TruncateFront(upTo + 1)
 	if err == nil || errors.Is(err, wal.ErrFailed) {
 		return err

@@ -3,6 +3,7 @@ package replica
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/storage/wal"
@@ -157,5 +158,84 @@ func TestLimitLog(t *testing.T) {
 		c.eventually("the slave loads the snapshot", func() bool { return s.begun.Load() > 0 })
 		c.expectShortLogs(l, l)
 		c.converge()
+	})
+}
+
+// cutLogs cuts the log of each host, and makes its state durable, as a sweep does. It returns the last entry.
+func (c *cluster) cutLogs(hosts ...*host) (last wal.Index) {
+	c.t.Helper()
+	for _, h := range hosts {
+		var err error
+		if last, err = h.node.CutLog(c.t.Context()); err != nil {
+			c.t.Fatal(err)
+		}
+		c.eventually("the log is applied", func() bool { return h.node.Status().Applied >= last })
+		h.toy.mu.Lock()
+		h.toy.flushLocked()
+		h.toy.mu.Unlock()
+	}
+	return last
+}
+
+func (c *cluster) awaitEmptyLogs(hosts ...*host) {
+	c.t.Helper()
+	for _, h := range hosts {
+		c.eventually("the log is empty", func() bool { return h.node.wal.FirstIndex() > h.node.wal.LastIndex() })
+	}
+}
+
+func TestIdleClusterDropsItsLogAfterACut(t *testing.T) {
+	withLeader(t, func(_ *testing.T, c *cluster, _ *host) {
+		c.converge()
+		c.cutLogs(c.hosts...)
+		c.awaitEmptyLogs(c.hosts...)
+		c.closeAll()
+		for _, h := range c.hosts {
+			h.start()
+		}
+		c.converge()
+	})
+}
+
+// Until it expires, the log before a cut spares a stopped member the snapshot. It expires also without a leader.
+func TestLogExpires(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		c.converge()
+		stopped, slave := others(c, l)[0], others(c, l)[1]
+		needed := stopped.node.wal.LastIndex() + 1
+		stopped.close()
+		if _, err := l.put(c.batch()); err != nil {
+			t.Fatal(err)
+		}
+		c.eventually("the slave has the entry", func() bool { return slave.node.wal.LastIndex() >= needed })
+		last := c.cutLogs(l, slave)
+		synctest.Sleep(3 * time.Second)
+		if first := max(l.node.wal.FirstIndex(), slave.node.wal.FirstIndex()); first > needed {
+			t.Fatalf("a log begins at %d, but the stopped member needs %d", first, needed)
+		}
+		l.node.ExpireLog(last)
+		c.awaitEmptyLogs(l)
+		l.close()
+		c.eventually("the slave has no leader", func() bool { return slave.node.Status().Leader == 0 })
+		slave.node.ExpireLog(last)
+		c.awaitEmptyLogs(slave)
+		stopped.start()
+		l.start()
+		c.converge()
+	})
+}
+
+func TestExpiryDoesNotRepeatASnapshot(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		l, s := newLaggingSlave(c, false, 5*time.Second)
+		s.start()
+		c.eventually("the slave loads the snapshot", func() bool { return s.begun.Load() > 0 })
+		c.load(l, 500*time.Millisecond, func() bool {
+			l.node.ExpireLog(c.cutLogs(l))
+			return s.caughtUp()
+		})
+		if n := s.begun.Load(); n != 1 {
+			t.Errorf("the slave has loaded %d snapshots", n)
+		}
 	})
 }

@@ -59,6 +59,7 @@ type Node struct {
 	edge        atomic.Pointer[Edge]             // see SetEdge
 	unrepaired  atomic.Bool
 	retainAbove atomic.Uint64 // see KeepLog
+	expired     atomic.Uint64 // see ExpireLog
 	logCeiling  atomic.Int64  // see LimitLog
 
 	flushes, commits Histogram // see Latencies

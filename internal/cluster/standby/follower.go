@@ -23,6 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/sweep"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -77,6 +78,7 @@ type Follower struct {
 	store          *store.Store // guarded by mu, except for reads by Run
 	log            *wal.Log
 	dropped        wal.Index
+	sweeps         sweep.Schedule
 	primary        string          // ID of the replicated cluster; empty if it is unknown
 	mayHavePartial bool            // arrivingDir may contain a partial checkpoint
 	diverged       error           // once set, no checkpoint replaces the data
@@ -126,6 +128,7 @@ func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
 func Open(cfg Config) (*Follower, error) {
 	f := &Follower{cfg: cfg, warned: map[string]bool{}, mayHavePartial: true, retryDelay: retryBackoff.Min}
 	f.st.Same = cfg.Now() // without a response, the lag is at least the time since the start
+	f.sweeps = sweep.Schedule{FS: cfg.FS, Dir: f.path(disk.StateDir), Logger: cfg.Logger}
 	if err := disk.MakeDir(cfg.FS, cfg.Dir, 0o750); err != nil {
 		return nil, err
 	}
@@ -314,12 +317,32 @@ func (f *Follower) apply() error {
 	if err := f.store.Failed(); err != nil {
 		return err
 	}
+	return f.truncate()
+}
+
+func (f *Follower) truncate() error {
 	if low := f.store.Low(); low > f.dropped {
 		f.dropped = low
 		f.extendHistory(low)
 		return f.log.TruncateFront(low + 1)
 	}
 	return nil
+}
+
+// sweep removes from the files the messages that have left. No other node reads this log, so no cut has to expire.
+func (f *Follower) sweep() error {
+	if f.diverged != nil { // the data is kept as it is
+		return nil
+	}
+	plan, err := f.sweeps.Poll(f.cfg.Now(), f.store.LastErasure(), f.log.LastIndex(), func() (wal.Index, error) {
+		f.dropped = 0
+		return f.log.Cut()
+	})
+	if err != nil {
+		return err
+	}
+	f.store.Sweep(plan.Through)
+	return f.truncate()
 }
 
 // Run replicates until ctx is canceled or the local disk fails. It retries after any problem with
@@ -361,6 +384,9 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	}
 	if f.log == nil {
 		return false, f.fetchCheckpoint(ctx, l, "this node has no replicated data yet")
+	}
+	if err := f.sweep(); err != nil {
+		return false, &localError{err}
 	}
 	asked := f.cfg.Now()
 	part, err := f.next(ctx, l)
