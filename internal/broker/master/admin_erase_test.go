@@ -78,10 +78,9 @@ func TestErasureFindsEveryState(t *testing.T) {
 	p.sendRetained("b.t", "x4", 0)
 
 	e := anywhere("a.>", Filter{Text: "x"})
-	want := []string{"queue://ActiveMQ.DLQ dead 1", "queue://a.binned bin 1", "queue://a.gone history 1", "queue://a.later scheduled 1",
-		"queue://a.pending pending 2", "topic://*.t (s of p) pending 1", "topic://a.t retained 1"}
-	preview, _ := r.erased(r.operator(), e, true)
-	if preview = slices.DeleteFunc(preview, func(c string) bool { return c == "queue://a.dead history 1" }); !slices.Equal(preview, want) {
+	want := []string{"queue://ActiveMQ.DLQ dead 1", "queue://a.binned bin 1", "queue://a.dead history 1", "queue://a.gone history 1",
+		"queue://a.later scheduled 1", "queue://a.pending pending 2", "topic://*.t (s of p) pending 1", "topic://a.t retained 1"}
+	if preview, _ := r.erased(r.operator(), e, true); !slices.Equal(preview, want) {
 		t.Errorf("the dry run has found %q", preview)
 	}
 	r.wantErased(e, want...)

@@ -36,12 +36,13 @@ func TestWildcardRemovalCoversPermittedQueues(t *testing.T) {
 		root.sends(queueNamed(name), 1, 2)
 		root.sendVolatile(queueNamed(name), "11", "22")
 	}
-	if c, err := r.scopeOf("r").Remove(t.Context(), ">", Selection{Text: "1"}); c.Done != 4 || err != nil {
+	reader := r.scopeOf("r")
+	if c, err := reader.Remove(t.Context(), ">", Selection{Text: "1"}); c.Done != 4 || err != nil {
 		t.Fatalf("got %+v, %v", c, err)
 	}
 	r.wantBodies("t.b", "2", "22")
 	r.wantBodies("hidden.q", "1", "2", "11", "22")
-	_, err := r.scopeOf("r").Remove(t.Context(), "hidden.*", Selection{})
+	_, err := reader.Remove(t.Context(), "hidden.*", Selection{})
 	wantKind(t, err, broker.KindInvalidDestination)
 }
 
