@@ -31,6 +31,7 @@ func listConsumed(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	source := (&master.ReplayRequest{Queue: q.Queue, Client: q.Client, Subscription: q.Subscription}).Source()
 	if b.IsQueuePattern(q.Queue) {
 		q.Queue, q.Pattern = "", message.Destination{Kind: message.Queue, Name: q.Queue}
 	}
@@ -43,7 +44,7 @@ func listConsumed(c *call) (any, error) {
 		}
 		return memory, err
 	})
-	c.s.AuditConsumed((&master.ReplayRequest{Queue: q.Queue, Client: q.Client, Subscription: q.Subscription}).Source(), err)
+	c.s.AuditConsumed(source, err)
 	return result(out, err)
 }
 
