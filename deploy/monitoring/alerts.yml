@@ -170,6 +170,14 @@ groups:
         annotations:
           summary: "{{ $labels.broker }} uses {{ $value }}% of its store or temp limit"
           description: "Producers block at 100%. The limits are set by systemUsage in activemq.xml."
+      - alert: QuorateHistoryShortened
+        # A history that is short because it is new, or because of an erasure, does not count.
+        expr: quorate_history_shortened == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The history of {{ $labels.instance }} covers less than half of usage.history, because of its {{ $labels.cause }}"
+          description: "Older consumed messages cannot be replayed or traced. Raise usage.historyLimit, or free disk space. `quorate doctor` shows how far back the history reaches."
       - alert: QuorateFlushesSlow
         expr: histogram_quantile(0.99, sum by (broker, instance, le) (rate(quorate_log_flush_seconds_bucket[5m]))) > 1
         for: 10m

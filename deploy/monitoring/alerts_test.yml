@@ -265,3 +265,19 @@ tests:
           - {labels: '{alertname="QuorateNoBackup", broker="never"}', value: 1}
           - {labels: '{alertname="QuorateConfigurationsDiffer", broker="b", member="n2"}', value: 1}
           - {labels: '{alertname="QuorateVersionsDiffer", broker="b"}', value: 1}
+
+  - name: histories that were cut, and one that is only new
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x20'}
+      - {series: 'quorate_history_shortened{broker="b", instance="n1", cause="limit"}', values: '0x5 1x15'}
+      - {series: 'quorate_history_shortened{broker="b", instance="n1", cause="disk"}', values: '0x20'}
+      - {series: 'quorate_history_shortened{broker="b", instance="n2", cause="disk"}', values: '1x20'}
+      - {series: 'quorate_history_shortened{broker="b", instance="n3", cause="limit"}', values: '0x20'}
+      - {series: 'quorate_history_start_timestamp_seconds{broker="b", instance="n3"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, instance, cause) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="QuorateHistoryShortened", instance="n1", cause="limit"}', value: 1}
+          - {labels: '{alertname="QuorateHistoryShortened", instance="n2", cause="disk"}', value: 1}

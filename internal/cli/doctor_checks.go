@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/security/protection"
+	"github.com/quorate/quorate/internal/storage/history"
 )
 
 // A check is one item of the production checklist.
@@ -49,6 +50,7 @@ var checks = []check{
 	{"standby", "a standby site that lags, or has been silent for a minute", checkStandby},
 	{"leftovers", "directories with old messages that a node has set aside", eachNode(checkLeftovers)},
 	{"disk", "a disk or a store limit that is nearly full", checkSpace},
+	{"history", "a history that its limit or the disk has cut to less than half", checkHistory},
 	{"memory", "less memory than one and a half times broker.memory", eachNode(checkMemory)},
 	{"files", "a low limit of open files", eachNode(checkOpenFiles)},
 }
@@ -346,6 +348,24 @@ func checkSpace(s *survey, report found) {
 			if used := model.Percent(l.Used, l.Limit); used > maxUsagePercent {
 				report("", fmt.Sprintf("Messages take %d%% of %s. At 100%%, producers block.", used, []string{"storeUsage", "tempUsage"}[i]), "Consume or purge messages, or raise the limit.")
 			}
+		}
+	}
+}
+
+func checkHistory(s *survey, report found) {
+	for _, p := range s.nodes {
+		if p.status == nil || p.status.Store.History == nil {
+			continue
+		}
+		h := p.status.Store.History
+		problem := fmt.Sprintf("The history of consumed messages should cover %v, but reaches back only to %s, because ",
+			time.Duration(h.RetentionMillis)*time.Millisecond, formatTime(h.Since))
+		switch history.Shortage(h.ShortenedBy) {
+		case history.ShortOfLimit:
+			report(p.name, problem+"it has reached its limit of "+size(h.LimitBytes)+".",
+				"Raise usage.historyLimit, or lower usage.history to the period that you need, and restart the node: see docs/management.md.")
+		case history.ShortOfDisk:
+			report(p.name, problem+"the disk had no space for it.", "Consume or purge messages, or enlarge the disk.")
 		}
 	}
 }

@@ -243,8 +243,13 @@ func TestDoctorChecks(t *testing.T) {
 		"a silent standby":                        {func(_ *survey, a, _ *patient) { site(a, time.Hour) }, "standby"},
 		"a standby that has changed its source":   {func(_ *survey, a, b *patient) { site(a, time.Hour); site(b, 0) }, ""},
 		"a full store":                            {func(_ *survey, a, _ *patient) { a.overview = &api.Overview{Store: api.Limit{Used: 9, Limit: 10}} }, "disk"},
-		"little memory":                           {func(_ *survey, _, b *patient) { b.inspection.Memory = 512 << 20 }, "memory b"},
-		"many clients":                            {func(_ *survey, a, _ *patient) { a.status.Connectors = []console.Connector{{Connections: 2900}} }, "files a"},
+		"a new history": {func(_ *survey, _, b *patient) {
+			b.status.Store.History = &console.MessageHistory{Since: time.Now(), RetentionMillis: 1e8}
+		}, ""},
+		"a history at its limit":   {func(_ *survey, _, b *patient) { b.status.Store.History = &console.MessageHistory{ShortenedBy: "limit"} }, "history b"},
+		"a history on a full disk": {func(_ *survey, a, _ *patient) { a.status.Store.History = &console.MessageHistory{ShortenedBy: "disk"} }, "history a"},
+		"little memory":            {func(_ *survey, _, b *patient) { b.inspection.Memory = 512 << 20 }, "memory b"},
+		"many clients":             {func(_ *survey, a, _ *patient) { a.status.Connectors = []console.Connector{{Connections: 2900}} }, "files a"},
 		"a backup that only a silent node knows": {func(s *survey, a, b *patient) {
 			a.backups.Latest, s.nodes[2].backups.Latest, b.backups, b.err = nil, nil, nil, context.DeadlineExceeded
 		}, "unexamined b"},

@@ -188,6 +188,7 @@ type MessageHistory struct {
 	Bytes           int64     `json:"bytes"`
 	LimitBytes      int64     `json:"limitBytes"`
 	RetentionMillis int64     `json:"retentionMillis"`
+	ShortenedBy     string    `json:"shortenedBy,omitempty"` // "limit" or "disk" if that has cut the history to less than half of the retention
 }
 
 // Health is the short status that monitoring tools request.

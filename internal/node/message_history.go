@@ -96,5 +96,6 @@ func (n *Node) historyStatus() *console.MessageHistory {
 		return nil
 	}
 	s := n.history.Status()
-	return &console.MessageHistory{Since: s.Since, Bytes: s.Bytes, LimitBytes: n.historyLimit(), RetentionMillis: n.cfg.Usage.History.Milliseconds()}
+	return &console.MessageHistory{Since: s.Since, Bytes: s.Bytes, LimitBytes: n.historyLimit(), RetentionMillis: n.cfg.Usage.History.Milliseconds(),
+		ShortenedBy: string(s.Shortage)}
 }

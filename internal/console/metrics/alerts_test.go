@@ -17,8 +17,8 @@ var (
 	// labelUse matches the labels by which a rule groups or joins series, and those in its texts.
 	labelUse = regexp.MustCompile(`(?:\b(?:by|on|without) \(|\$labels\.)(\w+(?:, \w+)*)`)
 
-	targetLabels = []string{"job", "instance", "broker"} // Prometheus adds them, the last one optionally
-	closedLabels = []string{"role", "reason", "le"}      // a scrape has all their values
+	targetLabels = []string{"job", "instance", "broker"}     // Prometheus adds them, the last one optionally
+	closedLabels = []string{"role", "reason", "le", "cause"} // a scrape has all their values
 )
 
 // A catalog has the values of each label of each metric that a node exports.

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/backup"
 	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/storage/history"
 )
 
 // roles lists all roles of a node. Each role has a sample, which is 1 for the current role.
@@ -34,6 +35,10 @@ func (p *page) node(s *model.Session) {
 	if h := st.Store.History; h != nil {
 		p.single("quorate_history_size_bytes", "Size of the history of consumed messages on disk.", float64(h.Bytes))
 		p.single("quorate_history_start_timestamp_seconds", "Time from which this node has the history of consumed messages without a gap.", float64(h.Since.Unix()))
+		each(p, "quorate_history_shortened", "1 if the size limit or a full disk has cut this node's history to less than half of usage.history.",
+			[]history.Shortage{history.ShortOfLimit, history.ShortOfDisk}, func(cause *history.Shortage) (labelSet, float64) {
+				return labels("cause", string(*cause)), boolValue(h.ShortenedBy == string(*cause))
+			})
 	}
 	p.single("quorate_node_warnings", "Number of warnings in the node's status.", float64(len(st.Notes)))
 	if st.Site != nil {

@@ -146,6 +146,7 @@ func (h *History) Trim(limit, room int64) (freed int64) {
 		first, _ := h.reachLocked()
 		h.horizon.Store(uint64(first))
 		h.mu.starved = oldest == nil && size-before > room
+		h.noteCutLocked(oldest, limit == 0 || size-before > room)
 		h.mu.Unlock()
 		if oldest == nil {
 			return max(before-size, 0)

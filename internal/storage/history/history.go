@@ -79,6 +79,7 @@ type History struct {
 		open      block // the settled part of the recorder's block
 		starved   bool  // the disk has no space for the history
 		room      int64 // that the last Trim has left on the disk
+		cut       cut
 	}
 }
 
@@ -177,8 +178,9 @@ func (h *History) Noted() int64 {
 
 // Status describes the history on one node.
 type Status struct {
-	Since time.Time // from then on, the node has no gap that it knows of
-	Bytes int64     // on the disk, without the segments that the log still has
+	Since    time.Time // from then on, the node has no gap that it knows of
+	Bytes    int64     // on the disk, without the segments that the log still has
+	Shortage Shortage
 }
 
 // Status returns the state of this node's history.
@@ -186,7 +188,7 @@ func (h *History) Status() Status {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, since := h.reachLocked()
-	return Status{time.UnixMilli(max(since+1, h.now()-h.o.Retention.Milliseconds())), h.sizeLocked()}
+	return Status{time.UnixMilli(max(since+1, h.now()-h.o.Retention.Milliseconds())), h.sizeLocked(), h.shortageLocked()}
 }
 
 // reachLocked returns the entry and the time from which on the blocks are consecutive.
