@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,8 +28,9 @@ func messageTraceCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "trace [ID]", Short: "Show what happened to a message", Args: cobra.MaximumNArgs(1),
 		Long: `Shows the history of a message: when and from which client it arrived, where it was copied,
-which consumers received it, and how it left the broker. It also shows where copies of the
-message are stored now. ID is the JMSMessageID, or the message-id of an AMQP message.
+which consumers received or rejected it, who replayed or restored it, and how it left the broker.
+It also shows where copies of the message are stored now. ID is the JMSMessageID, or the
+message-id of an AMQP message.
 
 If the message has a W3C traceparent, the command also shows its trace context. ID can be a W3C
 trace id or a traceparent, which selects the messages of that distributed trace.
@@ -157,10 +159,11 @@ func clientText(c *api.TraceClient) string {
 func withMessage(id, detail string) string { return joined(", ", labelled("message ", id), detail) }
 
 func eventDetail(e *api.TraceEvent) string {
+	label := "Cause: "
 	if e.Kind == "scheduled" {
-		return labelled("job ", e.Cause)
+		label = "job "
 	}
-	return joined(" ", joined(": ", e.Reason, e.Description), labelled("Cause: ", e.Cause))
+	return joined(" ", joined(": ", cmp.Or(e.Reason, e.Arrival), e.Description), labelled(label, e.Cause))
 }
 
 func copyDetail(c *api.StoredCopy) string {

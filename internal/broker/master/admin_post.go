@@ -133,6 +133,7 @@ func (b *Broker) postCopies(ctx context.Context, all []*message.Message) (int, e
 	}
 	c := ms.operatorConn(ctx)
 	defer c.Close()
+	c.label = trace.Copied.By(userOf(ctx))
 	sends := make([]outgoing, len(all))
 	for i, m := range all {
 		sends[i] = outgoing{msg: c.identified(m, i+1), kind: copiedSend}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/wording"
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -96,7 +97,7 @@ func (rb *recycleBin) restoreJobs(ctx context.Context, op string, from *store.Qu
 			return c, err
 		}
 		var b store.Batch
-		ms.note(&b, operatorLabel(userOf(ctx)), store.Note{})
+		ms.note(&b, trace.Restored.By(userOf(ctx)), store.Note{})
 		b.Schedule(job)
 		b.Remove(from.ID, st.Pos)
 		out, err := ms.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
 )
@@ -45,7 +46,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 		return Change{}, err
 	}
 	back := newBinRestore(ReviewOf(ctx), q, box)
-	back.actor = operatorLabel(userOf(ctx))
+	back.actor = trace.Restored.By(userOf(ctx))
 	defer func() { back.review.Cause = back.cause }()
 	if !back.review.DryRun {
 		box.baseLane()

@@ -90,7 +90,7 @@ func (b *mailbox) deadLetterPersistent(remains chan<- bool) {
 		}
 		for _, e := range list {
 			e.Note = unforwardedCause
-			b.shard.moveToDLQ(b, e, queue.Rejected)
+			b.shard.moveToDLQ(b, e, queue.Rejected, nil)
 		}
 		remains <- len(list) > 0
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 )
 
@@ -16,8 +17,8 @@ import (
 type deadLetterRouter struct{ master *master }
 
 // moveToDLQ moves an undeliverable message to its dead letter queue, or discards it. The machine
-// holds the entry until the move completes.
-func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
+// holds the entry until the move completes. by is the consumer that has caused the move, or nil.
+func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause, by *trace.Label) {
 	if e.Expires == rejectedExpiry && e.Note != "" {
 		cause, e.Expires = queue.Rejected, 0
 		if m, ok := e.Value.(*message.Message); ok {
@@ -33,10 +34,10 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	// in memory.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.master.rules().routesDeadLetters(to) }
 	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.fateOf(e, m, cause).to)) {
-		s.moveMessageToDLQ(box, e, m, e.Bare, cause)
+		s.moveMessageToDLQ(box, e, m, e.Bare, cause, by)
 		return
 	}
-	s.loadForMove(box, e, func(m *message.Message) { s.moveMessageToDLQ(box, e, m, false, cause) })
+	s.loadForMove(box, e, func(m *message.Message) { s.moveMessageToDLQ(box, e, m, false, cause, by) })
 }
 
 // loadForMove reads the message of a pending move with its body, and passes it to fn. If the
@@ -84,7 +85,7 @@ func (b *mailbox) endRead(e *queue.Entry) {
 }
 
 // moveMessageToDLQ continues moveToDLQ. bare means that m lacks its body.
-func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause) {
+func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause, by *trace.Label) {
 	if cause == queue.AfterPurge {
 		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ledger.Purged, bin: box.purgeBin})
 		return
@@ -96,7 +97,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
 		return
 	}
-	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate, unreported: &cause}
+	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, actor: by, cause: causeText(m, e, box, cause), fate: fate, unreported: &cause}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
 		duplicate := cause == queue.Rejected && !e.Volatile && strings.HasPrefix(e.Note, broker.CauseDuplicate)

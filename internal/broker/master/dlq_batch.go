@@ -39,7 +39,7 @@ type dlqMove struct {
 	msg    *message.Message // the message as it is in box
 	bare   bool             // msg and letter lack their body
 	reason ledger.Reason
-	actor  *trace.Label // the operator who requested the move; may be nil
+	actor  *trace.Label // the operator or consumer that caused the move; may be nil
 	cause  string       // why the message is dead-lettered
 	fate   letterFate
 	letter *message.Message // the message for the target; nil if the message is discarded

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,6 +26,7 @@ func (ms *master) note(b *store.Batch, by *trace.Label, n store.Note) int64 {
 		n.At = ms.now()
 	}
 	n.At, n.Actor = ms.noted.advance(n.At), by.Actor()
+	n.Reason = cmp.Or(uint8(by.Arrival()), n.Reason)
 	b.Note(n)
 	return n.At
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/history"
 )
@@ -133,6 +134,7 @@ func (s *Scope) sendPatiently(ctx context.Context, ms *master, sends []outgoing)
 		return 0, false, err
 	}
 	defer c.Close()
+	c.label = trace.Replayed.By(userOf(ctx))
 	producer := sends[0].producer.Name
 	c.pipe.producerKey = producerKey{name: producer, stored: producer} // the same for each user who resumes the replay
 	patience := time.AfterFunc(replayPatience, c.Cancel)               // unlike the end of ctx, it lets sendAll await the submitted sends

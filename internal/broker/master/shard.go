@@ -442,7 +442,7 @@ func (s *shard) perform(box *mailbox) {
 		case queue.Spill:
 			s.spill(box, f.Entry)
 		case queue.DeadLetter:
-			s.moveToDLQ(box, f.Entry, f.Cause)
+			s.moveToDLQ(box, f.Entry, f.Cause, consumerLabel(f.Consumer))
 		case queue.Count:
 			s.logCount(box.id, box.pos(f.Entry), f.Entry.Count)
 			s.counted = append(s.counted, box)

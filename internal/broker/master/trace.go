@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/ledger"
+	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/trace"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -117,6 +118,14 @@ func labelOf(c *localConn) *trace.Label {
 		return nil
 	}
 	return c.label
+}
+
+// consumerLabel returns the label of a consumer's connection. c may be nil.
+func consumerLabel(c *queue.Consumer) *trace.Label {
+	if c == nil {
+		return nil
+	}
+	return c.Value.(*source).sub.conn.label
 }
 
 // tracePlace returns the label of the mailbox, or nil if its messages are not traced.

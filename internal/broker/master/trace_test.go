@@ -27,12 +27,12 @@ func (r *rig) trace(id string) trace.Trace {
 	return t
 }
 
-// wantEvents compares a trace with lines of "kind destination client reason".
+// wantEvents compares a trace with lines of "kind destination client reason arrival".
 func (r *rig) wantEvents(id string, want ...string) {
 	r.t.Helper()
 	var got []string
 	for _, e := range r.trace(id).Events {
-		got = append(got, strings.Join(strings.Fields(fmt.Sprint(e.Kind, " ", e.Destination.Name, " ", e.Client.ClientID, e.Client.User, " ", e.Reason)), " "))
+		got = append(got, strings.Join(strings.Fields(fmt.Sprint(e.Kind, " ", e.Destination.Name, " ", e.Client.ClientID, e.Client.User, " ", e.Reason, " ", e.Arrival)), " "))
 	}
 	if !slices.Equal(got, want) {
 		r.t.Fatalf("trace of %s:\n%s\nwant:\n%s", id, strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -61,11 +61,11 @@ func TestTraceFollowsEveryCopy(t *testing.T) {
 	r.wantEvents("ID:5", "enqueued q producer", "delivered q consumer")
 	r.untilDepth(sharedDLQ.Name, func(n uint64) bool { return n == 1 })
 	r.must(r.b.Purge(WithUser(t.Context(), "operator"), sharedDLQ.Name))
-	r.wantEvents("ID:4", "enqueued q producer", "delivered q consumer", "left q rejected", "enqueued ActiveMQ.DLQ", "left ActiveMQ.DLQ operator purged")
+	r.wantEvents("ID:4", "enqueued q producer", "delivered q consumer", "left q consumer rejected", "enqueued ActiveMQ.DLQ", "left ActiveMQ.DLQ operator purged")
 	r.wantEvents("ID:unknown")
 
 	r.failover()
-	r.wantEvents("ID:4", "enqueued q producer", "left q rejected", "enqueued ActiveMQ.DLQ", "left ActiveMQ.DLQ operator purged")
+	r.wantEvents("ID:4", "enqueued q producer", "left q consumer rejected", "enqueued ActiveMQ.DLQ", "left ActiveMQ.DLQ operator purged")
 	trace := r.trace("ID:4")
 	if len(trace.Copies) != 1 || !trace.SearchComplete || trace.Copies[0].Bin == 0 || trace.Copies[0].DeadLetter != "no such customer" || trace.Copies[0].Message.Original != q {
 		t.Errorf("want one dead letter in the bin, got %+v", trace)
@@ -149,13 +149,44 @@ func TestTraceNamesOperators(t *testing.T) {
 	r.must(r.b.Purge(as("purger"), "p"))
 	restore()
 	r.failover()
-	r.wantEvents("ID:1", "enqueued q poster", "left q mover moved", "enqueued p mover", "left p purger purged", "enqueued p restorer")
+	r.wantEvents("ID:1", "enqueued q poster", "left q mover moved", "enqueued p mover", "left p purger purged", "enqueued p restorer restored")
 
 	r.connect("a").send(persistent(q, "2").With(propDelay, int64(3_600_000)), nil)
 	r.must(r.b.Reschedule(as("planner"), "ID:2", time.Now().Add(2*time.Hour)))
 	r.must(r.b.RemoveJob(as("canceller"), "ID:2"))
 	restore()
-	r.wantEvents("ID:2", "scheduled q a", "scheduled q planner", "left q canceller removed", "scheduled q restorer")
+	r.wantEvents("ID:2", "scheduled q a", "scheduled q planner", "left q canceller removed", "scheduled q restorer restored")
+}
+
+func TestTraceNamesTheLastConsumerThatFailed(t *testing.T) {
+	r, q := newRig(t, withPolicy(func(p *policy.Policy) { p.MaxRedeliveries = 0 })), queueNamed("q")
+	consumer := r.connect("consumer")
+	r.connect("producer").sends(q, 1, 1)
+	consumer.subscribe(broker.Spec{Destination: q})
+	r.settleAs(consumer.expect("1")[0], broker.Outcome{Result: broker.Failed})
+	r.untilDepth(sharedDLQ.Name, func(n uint64) bool { return n == 1 })
+	r.failover()
+	r.wantEvents("ID:1", "enqueued q producer", "left q consumer redelivery_limit", "enqueued ActiveMQ.DLQ")
+}
+
+func TestTraceTellsReplaysAndCopiesFromSends(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	a, ctx := r.connect("a"), WithUser(t.Context(), "operator")
+	a.sends(q, 1, 1)
+	s := a.subscribe(broker.Spec{Destination: q})
+	ack(t, a.expect("1")[0], false)
+	r.must(wait(t, s.Close))
+	replay, err := r.operator().BeginReplay(ctx, ReplayRequest{Queue: "q"}, ResumeSame)
+	r.must(err)
+	_, err = r.operator().ContinueReplay(ctx, replay.ID)
+	r.must(err)
+	_, err = r.b.Copy(ctx, "q", Selection{ID: "ID:1"}, queueNamed("copies"))
+	r.must(err)
+	_, err = r.b.Move(ctx, "q", Selection{ID: "ID:1"}, queueNamed("p"))
+	r.must(err)
+	r.failover()
+	r.wantEvents("ID:1", "enqueued q a", "left q a acknowledged", "enqueued q operator replayed", "enqueued copies operator copied",
+		"left q operator moved", "enqueued p operator")
 }
 
 func TestTraceByCorrelationID(t *testing.T) {

@@ -77,7 +77,7 @@ const (
 	Deliver    Action = iota // send Entry to Consumer
 	Load                     // execute Query, then call Loaded or LoadFailed
 	Spill                    // write the volatile Entry to the spill; the machine forgets it
-	DeadLetter               // move or drop the Held Entry because of Cause, then call Settle
+	DeadLetter               // move or drop the Held Entry because of Cause, then call Settle; Consumer has caused that, or is nil
 	Count                    // record the Count of the stored Entry
 	Purged                   // the volatile Entry was returned after a purge and has been dropped
 	Discard                  // the volatile Entry is the N-th that this machine has discarded; the caller drops its Value

@@ -51,10 +51,10 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	switch {
 	case poison && m.limits.MaxRedeliveries >= 0:
 		e.Count += uint32(e.Losses())
-		m.deadLetter(e, Exhausted)
+		m.deadLetterBy(c, e, Exhausted)
 		return
 	case poison, reason == Failed:
-		m.fail(e)
+		m.fail(e, c)
 		return
 	case reason == Tried:
 		m.countRetry(e)
@@ -63,8 +63,8 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	m.set(e, Ready)
 }
 
-// fail applies the queue's redelivery policy to a returned message.
-func (m *Machine) fail(e *Entry) {
+// fail applies the queue's redelivery policy to a message that c has returned.
+func (m *Machine) fail(e *Entry, c *Consumer) {
 	e.Count++
 	if m.limits.RedeliveryDelay > 0 {
 		// The queue counts its own redelivery attempts. As in ActiveMQ, the delivery count is
@@ -73,7 +73,7 @@ func (m *Machine) fail(e *Entry) {
 		e.Count = e.Attempts
 	}
 	if m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
-		m.deadLetter(e, Exhausted)
+		m.deadLetterBy(c, e, Exhausted)
 		return
 	}
 	m.recordCount(e)
@@ -148,7 +148,7 @@ func (m *Machine) Reject(e *Entry, c *Consumer) {
 	if e.state == Delivered {
 		m.returnCredit(e)
 	}
-	m.deadLetter(e, Rejected)
+	m.deadLetterBy(c, e, Rejected)
 }
 
 // Lapse records that the client of c found e expired. The machine expires e even if the client's
@@ -172,9 +172,12 @@ func (e *Entry) heldBy(c *Consumer) bool {
 	return e.consumer == c && (e.state == Delivered || e.state == Held)
 }
 
-func (m *Machine) deadLetter(e *Entry, c Cause) {
+func (m *Machine) deadLetter(e *Entry, cause Cause) { m.deadLetterBy(nil, e, cause) }
+
+// deadLetterBy dead-letters a message that c has rejected, or has failed to process for the last time.
+func (m *Machine) deadLetterBy(c *Consumer, e *Entry, cause Cause) {
 	m.hold(e)
-	e.diverted = c == AfterPurge
-	m.emit(Effect{Action: DeadLetter, Entry: e, Cause: c})
+	e.diverted = cause == AfterPurge
+	m.emit(Effect{Action: DeadLetter, Entry: e, Consumer: c, Cause: cause})
 	m.groupReturned(e)
 }

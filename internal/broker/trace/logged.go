@@ -46,9 +46,9 @@ func loggedEvent(s *history.Step, jobID func(store.JobID) string) Event {
 	e := Event{At: s.At, Kind: Left, Destination: DestinationOf(s), Durable: s.Place.Subscription, Client: s.Client, Reason: ledger.Reason(s.Reason), Cause: s.Cause}
 	switch s.Kind {
 	case store.Enqueued:
-		e.Kind = Enqueued
+		e.Kind, e.Arrival = Enqueued, arrivalOf(s.ArrivalReason)
 	case store.Scheduled:
-		e.Kind, e.Cause = Scheduled, jobID(s.Job)
+		e.Kind, e.Arrival, e.Cause = Scheduled, arrivalOf(s.ArrivalReason), jobID(s.Job)
 	case store.Cancelled:
 		e.Cause = "the job " + jobID(s.Job) + " was cancelled"
 	}

@@ -73,6 +73,7 @@ type Label struct {
 	destination message.Destination
 	durable     *store.Subscription
 	actor       store.Actor
+	arrival     Arrival
 	cause       string
 
 	serial uint64 // serial number of the last chunk that has the label; guarded by History.mu
@@ -155,7 +156,7 @@ func (c *chunk) event(rec *entry) Event {
 	place := c.labels[rec.place]
 	e := Event{At: time.UnixMilli(rec.at), Kind: kinds[rec.kind], Destination: place.destination, Durable: place.durable, Reason: rec.why}
 	if actor := c.labels[rec.actor]; actor != nil {
-		e.Client = actor.actor.Client
+		e.Client, e.Arrival = actor.actor.Client, actor.arrival
 	}
 	if cause := c.labels[rec.cause]; cause != nil {
 		e.Cause = cause.cause

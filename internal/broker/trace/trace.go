@@ -74,6 +74,7 @@ type Event struct {
 	Durable     *store.Subscription // nil unless the event is in a durable subscription; read-only
 	Client      Client
 	Reason      ledger.Reason
+	Arrival     Arrival
 	Cause       string // further detail, such as the cause of a dead letter
 	MessageID   string // the JMSMessageID, if the message was selected by its trace id or correlation id
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -64,11 +65,12 @@ type TraceEvent struct {
 	At   time.Time `json:"at"`
 	Kind string    `json:"kind"` // published, scheduled, enqueued, not_enqueued, delivered, redelivered or left
 	Location
-	Client      *TraceClient `json:"client,omitempty"` // the producer, consumer or operator; nil if the broker acted itself
-	Reason      string       `json:"reason,omitempty"` // set if Kind is not_enqueued or left
-	Description string       `json:"description,omitempty"`
-	Cause       string       `json:"cause,omitempty"`     // why the message was dead-lettered or skipped, or the job id of a scheduled message
-	MessageID   string       `json:"messageId,omitempty"` // set if a W3C trace id or a correlation id has selected the message
+	Client      *TraceClient `json:"client,omitempty"`      // the producer, consumer or operator; nil if the broker acted itself
+	Reason      string       `json:"reason,omitempty"`      // set if Kind is not_enqueued or left
+	Arrival     string       `json:"arrival,omitempty"`     // replayed, restored or copied, if an operator did that; Client is then the operator
+	Description string       `json:"description,omitempty"` // explains Reason or Arrival
+	Cause       string       `json:"cause,omitempty"`       // why the message was dead-lettered or skipped, or the job id of a scheduled message
+	MessageID   string       `json:"messageId,omitempty"`   // set if a W3C trace id or a correlation id has selected the message
 }
 
 // A TraceClient identifies the client connection that caused an event. If an operator caused the
@@ -257,7 +259,8 @@ func locationOf(d message.Destination, durable *store.Subscription) Location {
 
 func traceEventOf(e *trace.Event) TraceEvent {
 	out := TraceEvent{At: e.At, Kind: string(e.Kind), Location: locationOf(e.Destination, e.Durable),
-		Reason: e.Reason.String(), Description: e.Reason.Description(), Cause: e.Cause, MessageID: e.MessageID}
+		Reason: e.Reason.String(), Arrival: e.Arrival.String(), Description: cmp.Or(e.Reason.Description(), e.Arrival.Description()),
+		Cause: e.Cause, MessageID: e.MessageID}
 	if c := e.Client; c != (trace.Client{}) {
 		out.Client = &TraceClient{Connection: c.Connection, ClientID: c.ClientID, User: c.User, Protocol: c.Protocol, Address: c.Remote}
 	}

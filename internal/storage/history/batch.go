@@ -116,7 +116,7 @@ func (r *consumedReader) locateIn(from *block, last wal.Index, wanted map[copyID
 		if c.missing, c.excluded = "", s.isErased() && r.q.Remains || !r.mayHaveKey(&s.record); c.excluded {
 			continue
 		}
-		c.sender, c.header, c.body = bytes.Clone(s.actor), s.header, s.body
+		c.sender, c.header, c.body = bytes.Clone(s.sender()), s.header, s.body
 		if c.header.Data, c.body.Data = bytes.Clone(s.header.Data), nil; r.needsBodies() {
 			c.body.Data = bytes.Clone(s.body.Data)
 		}

@@ -185,10 +185,19 @@ func (r *record) isMarked() bool { return r.reason >= markUnsearched }
 
 // mayContinue reports whether an arrival or a job can have an earlier station. A plain send has its body in its own entry.
 func (r *record) mayContinue() bool {
-	return !r.isArrival() || r.reason != 0 || r.body.Entry != r.entry
+	return !r.isArrival() || !isSend(r.reason) || r.body.Entry != r.entry
 }
 
 func (r *record) isArrival() bool { return r.kind == store.Enqueued || r.kind == store.Copied }
+
+// sender returns the client that has sent an arriving message. A dead letter, whose note has a cause, has none: that note
+// names the consumer that has rejected the message.
+func (r *record) sender() []byte {
+	if len(r.cause) > 0 {
+		return nil
+	}
+	return r.actor
+}
 
 // A keySet has the keys of the names that a reader wants.
 type keySet struct {

@@ -55,9 +55,23 @@ type Step struct {
 	Seq    store.Seq
 	Job    store.JobID
 	Client store.Client
-	Reason uint8
+	Reason uint8 // of an exit
 	Cause  string
 	Subject
+
+	ArrivalReason uint8 // the reason in the note of an arrival
+}
+
+// The reasons of arrivals that an operator has caused. They lie above those of exits, and release 0.5 ignores them.
+const (
+	ReasonRestored = 0x80 + iota
+	ReasonReplayed
+	ReasonCopied
+)
+
+// isSend reports whether the reason of an arrival is that of a new message, which has left no other place.
+func isSend(reason uint8) bool {
+	return reason == 0 || reason == ReasonReplayed || reason == ReasonCopied
 }
 
 // A Subject names the message of a Step.
@@ -250,9 +264,11 @@ func (s *searcher) leave(r *record, subject *Subject, seq store.Seq) {
 }
 
 func (s *searcher) add(r *record, subject *Subject, e Step) {
-	e.Entry, e.N, e.At, e.Subject, e.Client = r.entry, r.n, instant(r.at), *subject, store.DecodeClient(r.actor)
+	e.Entry, e.N, e.At, e.Subject = r.entry, r.n, instant(r.at), *subject
 	if e.Kind == store.Left || e.Kind == store.Cancelled {
-		e.Reason, e.Cause = r.reason, string(r.cause)
+		e.Client, e.Reason, e.Cause = store.DecodeClient(r.actor), r.reason, string(r.cause)
+	} else {
+		e.Client, e.ArrivalReason = store.DecodeClient(r.sender()), r.reason
 	}
 	if s.Steps = append(s.Steps, e); len(s.Steps) == 2*maxSteps {
 		s.shorten()

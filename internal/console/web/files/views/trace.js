@@ -7,7 +7,7 @@ import { table } from "../table.js";
 
 /** @typedef {{destination: string, subscription?: string, subscriptionClient?: string}} Location */
 /** @typedef {{connection?: string, clientId?: string, user?: string, protocol?: string, address?: string}} Client */
-/** @typedef {Location & {at: string, kind: string, client?: Client, reason?: string, description?: string, cause?: string, messageId?: string}} TraceEvent */
+/** @typedef {Location & {at: string, kind: string, client?: Client, reason?: string, arrival?: string, description?: string, cause?: string, messageId?: string}} TraceEvent */
 /** @typedef {Location & {state: string, original?: string, cause?: string, failures: number, bin?: string, job?: string, due?: string, messageId?: string}} StoredCopy */
 /** @typedef {{messageId: string, traceId: string, traceparent: string, tracestate?: string}} Context */
 /** @typedef {{events: TraceEvent[], since?: string, historyMissing: boolean, copies: StoredCopy[], contexts: Context[], searchComplete: boolean, notes: string[]}} Trace */
@@ -26,7 +26,7 @@ const clientText = (c) => joined(", ", c.user && `user ${c.user}`,
   c.clientId ? `client ${c.clientId}` : !c.address && c.connection && `connection ${c.connection}`, joined(" ", c.protocol, c.address));
 
 /** @type {(e: TraceEvent) => string} */
-const eventDetail = (e) => (e.kind === "scheduled" ? `job ${e.cause}` : joined(" ", joined(": ", e.reason, e.description), e.cause && `Cause: ${e.cause}`));
+const eventDetail = (e) => joined(" ", joined(": ", e.reason ?? e.arrival, e.description), e.cause && `${e.kind === "scheduled" ? "job" : "Cause:"} ${e.cause}`);
 
 /** @type {(c: StoredCopy) => string} */
 const copyDetail = (c) => joined(", ", c.bin && `bin entry ${c.bin}`, c.job && `job ${c.job}`, c.original && `first sent to ${c.original}`,
