@@ -257,3 +257,28 @@ func TestForcedRequestsEndTheHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestErasureWaitsForTheUpgrade(t *testing.T) {
+	r := newRig(t, func(c *Config) { withBin(c); c.MembersUpgraded = func() bool { return false } })
+	r.consume("q", "x1")
+	r.connect("p").send(persistent(queueNamed("q"), "x2"), nil)
+	_, err := r.operator().Erase(t.Context(), anywhere("q", Filter{}))
+	wantKind(t, err, broker.KindInUse)
+	review := Review{Force: true, EndsHistory: true}
+	if _, err := r.operator().Remove(WithReview(t.Context(), &review), "q", Selection{}); err != nil || review.HistoryEnded || review.HistoryStays == "" {
+		t.Fatalf("the history stays because of %q; %v", review.HistoryStays, err)
+	}
+	r.wantInBin(1)
+	r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
+	r.wantHistory(history.Query{Queue: "q"}, "x1 c c")
+}
+
+func TestDeletedBinEntryLeavesNoHistory(t *testing.T) {
+	r := newRig(t, withBin)
+	r.consume("q", "x1")
+	r.connect("p").send(persistent(queueNamed("q"), "x2"), nil)
+	r.must(r.b.Purge(t.Context(), "q"))
+	r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
+	r.wantHistory(history.Query{Queue: "q"}, "x1 c c")
+	r.wantErased(anywhere("q", Filter{Text: "x2"}))
+}

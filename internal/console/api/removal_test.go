@@ -46,3 +46,20 @@ func TestRemovalsNameTheirEntries(t *testing.T) {
 		}
 	}
 }
+
+// A program that forces a request only because the bin is full can keep the history.
+func TestForceEndsTheHistoryUnlessItIsKept(t *testing.T) {
+	u := &user{station.New(t, master.Config{}), t}
+	u.Send(t, "q", "text")
+	u.Consume(t, "q", 1)
+	for _, c := range []struct {
+		path string
+		left int
+	}{{"/preview/queues/q/purge?force=true", 1}, {"/queues/q/purge?force=true&keepHistory=true", 1}, {"/queues/q/purge?force=true", 0}} {
+		var consumed api.Messages
+		u.want(200, "POST", c.path, "")
+		if code := u.call("GET", "/queues/q/consumed", "", &consumed); code != 200 || len(consumed.Items) != c.left {
+			t.Errorf("after %s: status %d, %+v", c.path, code, consumed)
+		}
+	}
+}
