@@ -280,5 +280,7 @@ func TestDeletedBinEntryLeavesNoHistory(t *testing.T) {
 	r.must(r.b.Purge(t.Context(), "q"))
 	r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
 	r.wantHistory(history.Query{Queue: "q"}, "x1 c c")
-	r.wantErased(anywhere("q", Filter{Text: "x2"}))
+	if steps := r.trace("ID:x2").Logged; len(steps) > 0 {
+		t.Errorf("the trace has %v", steps)
+	}
 }

@@ -13,7 +13,7 @@ func (s *Session) BeginReplay(ctx context.Context, q master.ReplayRequest, unfin
 	if !q.To.IsZero() {
 		q.To = s.Typed(q.To)
 	}
-	b, err := s.replayer()
+	b, err := s.servingAs(Operator, "replay")
 	if err == nil {
 		r, err = b.BeginReplay(s.withUser(ctx), q, unfinished)
 	}
@@ -28,7 +28,7 @@ func (s *Session) BeginReplay(ctx context.Context, q master.ReplayRequest, unfin
 
 // ContinueReplay sends the next messages of a replay.
 func (s *Session) ContinueReplay(ctx context.Context, id string) (master.Replay, error) {
-	b, err := s.replayer()
+	b, err := s.servingAs(Operator, "replay")
 	if err != nil {
 		return master.Replay{}, err
 	}
@@ -38,7 +38,7 @@ func (s *Session) ContinueReplay(ctx context.Context, id string) (master.Replay,
 // EndReplay forgets a finished replay, or abandons an unfinished one.
 func (s *Session) EndReplay(ctx context.Context, id string) error {
 	var r master.Replay
-	b, err := s.replayer()
+	b, err := s.servingAs(Operator, "replay")
 	if err == nil {
 		r, err = b.EndReplay(ctx, id)
 	}
@@ -47,18 +47,6 @@ func (s *Session) EndReplay(ctx context.Context, id string) error {
 	}
 	s.audit("end replay", id, err)
 	return err
-}
-
-// replayer is the first half of onMaster, for requests whose audit record depends on their result.
-func (s *Session) replayer() (*master.Scope, error) {
-	if err := s.HasRole(Operator, "replay"); err != nil {
-		return nil, err
-	}
-	b, err := s.Serving()
-	if err != nil {
-		return nil, s.Elsewhere(err)
-	}
-	return b, nil
 }
 
 func describeReplay(q *master.ReplayRequest) string {
