@@ -86,15 +86,16 @@ func (r *consumedReader) load(b *batch) error {
 
 // locate finds the arrivals of the candidates.
 func (r *consumedReader) locate(b *batch) {
+	var entries []wal.Index
 	wanted, held := map[copyID]*candidate{}, 0
 	for order := b.open(arrivalEntry); len(order) > 0; {
-		from, last := r.blockOf(b.candidates[order[0]].arrived), wal.Index(0)
-		for ; len(order) > 0 && b.candidates[order[0]].arrived <= from.last; order = order[1:] {
+		from := r.blockOf(b.candidates[order[0]].arrived)
+		for entries = entries[:0]; len(order) > 0 && b.candidates[order[0]].arrived <= from.last; order = order[1:] {
 			c := &b.candidates[order[0]]
-			wanted[copyID{c.place.Home, c.pos.Seq}], last = c, c.arrived
+			wanted[copyID{c.place.Home, c.pos.Seq}], entries = c, append(entries, c.arrived)
 			c.missing = reasonLost
 		}
-		if held += r.locateIn(from, last, wanted); held > 2*MaxPageBytes {
+		if held += r.locateIn(from, entries, wanted); held > 2*MaxPageBytes {
 			r.shorten(b)
 			order, held = slices.DeleteFunc(order, func(i int) bool { return i >= len(b.candidates) }), MaxPageBytes
 		}
@@ -102,15 +103,18 @@ func (r *consumedReader) locate(b *batch) {
 	}
 }
 
-// locateIn finds the arrivals in one block, up to an entry. It returns the number of bytes that it has copied from there.
-func (r *consumedReader) locateIn(from *block, last wal.Index, wanted map[copyID]*candidate) (held int) {
+// locateIn finds the arrivals in some entries of one block, which are sorted. It returns the number of bytes that it has copied from there.
+func (r *consumedReader) locateIn(from *block, entries []wal.Index, wanted map[copyID]*candidate) (held int) {
 	s, err := r.scanCounted(from)
-	for err == nil && s.next() && s.entry <= last {
-		if !s.isArrival() || s.place.InBin && !r.q.Remains {
+	for err == nil && s.next() && s.entry <= entries[len(entries)-1] {
+		for entries[0] < s.entry {
+			entries = entries[1:]
+		}
+		if s.entry < entries[0] || !s.isArrival() {
 			continue
 		}
 		c := wanted[s.copyID()]
-		if c == nil {
+		if c == nil || s.place.InBin && !r.q.Remains {
 			continue
 		}
 		if c.missing, c.excluded = "", s.isErased() && r.q.Remains || !r.mayHaveKey(&s.record); c.excluded {

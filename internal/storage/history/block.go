@@ -19,6 +19,7 @@ type block struct {
 
 	records []byte // nil once the block is in a file
 	opens   bool   // the block begins a file
+	noExits bool   // it is known to have no event of the kind Left
 
 	file      wal.Index // the first entry of that file
 	offset    int64     // of the records

@@ -59,8 +59,9 @@ type consumedReader struct {
 	places  map[store.QueueID]bool          // the results of isPlace
 	homes   map[store.QueueID]store.QueueID // see store.Homes; nil until it is needed
 	headers message.HeaderScanner
-	size    int // of the part's messages
-	read    int // bytes
+	buffer  []byte // see scanCounted
+	size    int    // of the part's messages
+	read    int    // bytes
 }
 
 // readLocal answers a query, whose cursor is set, from this node's files.
@@ -107,10 +108,11 @@ func (r *consumedReader) compile() (err error) {
 // concerns reports whether a time range overlaps the period of the query.
 func (r *consumedReader) concerns(from, until int64) bool { return until >= r.from && from < r.until }
 
-// scanCounted is scan, and counts the block against maxPartRead.
+// scanCounted is scan, and counts the block against maxPartRead. The scanner is valid until the next call.
 func (r *consumedReader) scanCounted(b *block) (*scanner, error) {
 	r.read += blockCost + int(b.size) + len(b.records)
-	return r.scan(b)
+	r.buffer = slices.Grow(r.buffer, int(b.size))
+	return r.scanIn(r.buffer, b)
 }
 
 // collect returns up to n candidates that follow the part's cursor.
@@ -127,7 +129,8 @@ func (r *consumedReader) collect(n int) batch {
 			continue
 		}
 		next := r.blocks[k]
-		if r.concerns(next.from, next.until) && !r.collectBlock(next, &b, n) {
+		relevant := r.concerns(next.from, next.until) && (r.byArrival || !next.noExits)
+		if relevant && !r.collectBlock(next, &b, n) {
 			break
 		}
 		b.end, k = b.end.behind(next.last), k+1

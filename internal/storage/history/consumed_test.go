@@ -189,7 +189,7 @@ func TestCostDoesNotDependOnTheOrder(t *testing.T) {
 			if !page.Done || !slices.EqualFunc(page.Messages, sequence, same) {
 				t.Fatalf("%s: the page has %d messages, or the wrong ones", name, len(page.Messages))
 			}
-			if counted.blocks > 2*blocks+1 || counted.entries != blocks { // each block is also searched for exits
+			if counted.blocks > blocks+1 || counted.entries != blocks {
 				t.Errorf("%s: read %d blocks and %d entries of %d each", name, counted.blocks, counted.entries, blocks)
 			}
 		}

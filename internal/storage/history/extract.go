@@ -96,7 +96,7 @@ func (x *extract) read(p piece) ([]byte, error) {
 		return nil, x.beyond
 	}
 	if b := x.blocks[k]; b != x.current {
-		records, err := b.readFrom(x.file)
+		records, err := b.readFrom(x.file, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -146,18 +146,21 @@ func (h *History) closedFiles() []*file {
 }
 
 // recordsOf returns the records of a block, or of the one that a pruning has put in its place.
-func (h *History) recordsOf(b *block) ([]byte, error) {
+func (h *History) recordsOf(b *block) ([]byte, error) { return h.recordsIn(nil, b) }
+
+// recordsIn is recordsOf with a buffer, which it uses if the records are in a file and fit.
+func (h *History) recordsIn(buffer []byte, b *block) ([]byte, error) {
 	if b.file == 0 {
 		return b.records, nil
 	}
-	records, err := h.readRecords(b)
+	records, err := h.readRecords(buffer, b)
 	if !errors.Is(err, errDamaged) {
 		return records, err
 	}
 	h.removing.Lock()
 	defer h.removing.Unlock()
 	if current := h.currentBlock(b); current != b {
-		return h.readRecords(current)
+		return h.readRecords(buffer, current)
 	}
 	return nil, err
 }
@@ -176,17 +179,17 @@ func (h *History) currentBlock(b *block) *block {
 	return b
 }
 
-func (h *History) readRecords(b *block) ([]byte, error) {
+func (h *History) readRecords(buffer []byte, b *block) ([]byte, error) {
 	f, err := h.o.FS.Open(h.path(indexName, b.file))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return b.readFrom(f)
+	return b.readFrom(f, buffer)
 }
 
-func (b *block) readFrom(f vfs.File) ([]byte, error) {
-	records := make([]byte, b.size)
+func (b *block) readFrom(f vfs.File, buffer []byte) ([]byte, error) {
+	records := slices.Grow(buffer[:0], int(b.size))[:b.size]
 	if _, err := f.ReadAt(records, b.offset); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}

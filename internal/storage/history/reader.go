@@ -62,9 +62,12 @@ func (r *reader) blockOf(i wal.Index) *block {
 }
 
 // scan returns a scanner for a block.
-func (r *reader) scan(b *block) (*scanner, error) {
+func (r *reader) scan(b *block) (*scanner, error) { return r.scanIn(nil, b) }
+
+// scanIn is scan with a buffer for the block.
+func (r *reader) scanIn(buffer []byte, b *block) (*scanner, error) {
 	unapplied := r.h.unapplied() // before the file is read, which a pruning may replace meanwhile
-	records, err := r.h.recordsOf(b)
+	records, err := r.h.recordsIn(buffer, b)
 	if r.h.warn(unlessMissing(err)); err != nil {
 		return nil, err
 	}

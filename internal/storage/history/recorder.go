@@ -71,7 +71,7 @@ func newRecorder(h *History) *recorder {
 
 // begin starts a block, which continues the time of the previous one.
 func (r *recorder) begin(first wal.Index) {
-	r.open = block{first: first, last: first - 1, from: r.at, until: r.at, records: make([]byte, 0, min(cap(r.open.records), blockSize+blockSize/8))}
+	r.open = block{first: first, last: first - 1, from: r.at, until: r.at, noExits: true, records: make([]byte, 0, min(cap(r.open.records), blockSize+blockSize/8))}
 	r.serial++
 	r.entry, r.overhead, r.remark, r.lastPlace, r.listed = first, 0, remark{}, placeKey{}, 0
 	clear(r.places)
@@ -165,6 +165,7 @@ func (r *recorder) add(e *store.Event, keys []byte) {
 		r.open.records = appendSpan(appendSpan(append(r.open.records, byte(e.Kind)), &e.Whole, e.Entry), &e.Body, e.Entry)
 	default:
 		place := r.placeIndex(&e.Place)
+		r.open.noExits = r.open.noExits && e.Kind != store.Left
 		r.open.records = appendQueueEvent(binary.AppendUvarint(append(r.open.records, byte(e.Kind)), place), e, keys)
 	}
 }
