@@ -32,7 +32,7 @@ import (
 //	POST /password/show     returns a console.Login
 //	POST /password/reset    returns a new console.Login
 //	GET  /members/password  returns this node's password, if the cluster has its hash
-//	PUT  /members/password  makes the master merge a password.Record into the cluster's
+//	PUT  /members/password  makes the master merge a passwordOffer into the cluster's record
 const memberPasswordPath = "/members/password"
 
 // passwordRecord names the cluster record with the password.Record.
@@ -47,6 +47,13 @@ var errNoRecords = errors.New("this node has not joined a cluster yet, or no mas
 
 // recordsLevel is the format level from which a store has cluster records.
 const recordsLevel = 8
+
+// A passwordOffer has the passwords of a node's file. A node that is joining does not know yet whether they belong to another
+// cluster, so the master decides that.
+type passwordOffer struct {
+	password.Record
+	Cluster uint64 `json:"cluster,omitempty"` // as in password.File
+}
 
 // generatedLogin is the console login that a node generates on request; see package password.
 type generatedLogin struct {
@@ -84,10 +91,18 @@ func (g *generatedLogin) use(file password.File) {
 	g.mu.file = file
 }
 
-// published returns the cluster's record. A standby node has none. The record in a restored store does not count,
+// table returns nil on a standby node, and until this node knows its cluster. A joining node has the store before that.
+func (g *generatedLogin) table() *membership.Table {
+	if g.n.replica == nil {
+		return nil
+	}
+	return g.n.replica.Status().Table
+}
+
+// published returns the cluster's record. The record in a restored store does not count,
 // because the former cluster may have reset the password later.
 func (g *generatedLogin) published() password.Record {
-	if g.n.store == nil || master.HasForeignRecords(g.n.store, g.n.recoveryID()) {
+	if g.table() == nil || master.HasForeignRecords(g.n.store, g.n.recoveryID()) {
 		return password.Record{}
 	}
 	r, err := password.ParseRecord(g.n.store.Record(passwordRecord))
@@ -105,10 +120,7 @@ func (g *generatedLogin) valid() password.Record {
 // inThisCluster returns the file for this node's cluster. A reused data directory must not open another cluster, not even a
 // restored one, because the file may have missed a reset.
 func (g *generatedLogin) inThisCluster(file password.File) password.File {
-	if g.n.replica == nil {
-		return file
-	}
-	table := g.n.replica.Status().Table
+	table := g.table()
 	if table == nil {
 		return file
 	}
@@ -223,7 +235,8 @@ func (g *generatedLogin) publish(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(publishTimeout))
 	defer cancel()
-	own := g.refresh().Known
+	file := g.refresh()
+	own := passwordOffer{file.Known, file.Cluster}
 	err := g.ask(ctx, forward.Master, http.MethodPut, own, new(struct{}))
 	if errors.Is(err, errThisNode) {
 		err = g.merge(ctx, own)
@@ -293,7 +306,7 @@ func (g *generatedLogin) serveCopy(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (g *generatedLogin) serveMerge(w http.ResponseWriter, r *http.Request) {
-	var theirs password.Record
+	var theirs passwordOffer
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, store.MaxRecord)).Decode(&theirs)
 	if err == nil {
 		err = g.merge(r.Context(), theirs)
@@ -306,10 +319,11 @@ func (g *generatedLogin) serveMerge(w http.ResponseWriter, r *http.Request) {
 }
 
 // merge adds passwords to the cluster's record. Only the master can do that. If ctx ends first, the outcome is unknown.
-func (g *generatedLogin) merge(ctx context.Context, more password.Record) error {
+func (g *generatedLogin) merge(ctx context.Context, offer passwordOffer) error {
 	if _, err := g.n.masterBroker(); err != nil {
 		return err
 	}
+	more := g.inThisCluster(password.File{Known: offer.Record, Cluster: offer.Cluster}).Known
 	applied := make(chan error, 1)
 	g.merging.Lock()
 	var b store.Batch

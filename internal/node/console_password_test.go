@@ -128,10 +128,14 @@ func TestRestoreEndsTheGeneratedLogin(t *testing.T) {
 		n.awaitReady()
 		awaitLogin(old, n)
 
+		file := n.generated.refresh()
 		restart(func() { refound(t, n.cfg.Store.Dir) })
 		n.await("it answers", func(console.Status) bool { return true })
 		early := n.admits(old, "/api/v1/me")
 		n.awaitReady()
+		if err := n.generated.merge(t.Context(), passwordOffer{file.Known, file.Cluster}); err != nil { // as from a node that joins
+			t.Fatal(err)
+		}
 		if next := n.generate("show"); early || next.Password == old.Password || n.admits(old, "/api/v1/me") {
 			t.Fatal("the restored node accepts the former password")
 		}
