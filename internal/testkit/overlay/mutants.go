@@ -77,6 +77,8 @@ var Mutants = []Mutant{
 		before("internal/storage/store/flush.go", "return s.flushIndex(ctx, ix)\n", "return nil")},
 	{"unlinked", "the log drops segments that the history has not linked",
 		never("internal/storage/history/files.go", "err == nil && lends")},
+	{"revenant", "a node keeps its history although a snapshot has skipped an erasure",
+		never("internal/storage/history/agenda.go", "a.Last < lastErasure")},
 	{"sleeper", "a node takes its own pause for the silence of its peers",
 		always("internal/base/timing/silence.go", "late < 0")},
 	{"impatient", "a node gives way although the other disks hang too",

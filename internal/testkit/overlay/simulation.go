@@ -109,12 +109,18 @@ func init() {
 }
 `},
 
-	// The simulation checks that edges and relays keep no state that they no longer need.
+	// The simulation checks that edges and relays keep no state that they no longer need, and reads each node's history.
 	{File: "internal/broker/edge/export.go"},
 	{"internal/node/simulation.go", "", `package node
 
-import "github.com/quorate/quorate/internal/broker/master"
+import (
+	"context"
 
+	"github.com/quorate/quorate/internal/broker/master"
+	"github.com/quorate/quorate/internal/storage/history"
+)
+
+func (n *Node) ReadHistory(q history.Query) (history.Page, error) { return n.history.Read(context.Background(), q) }
 func (n *Node) CheckIdle(b *master.Broker) error { return n.edge.Load().relay.CheckIdle(b) }
 func (n *Node) CheckEmpty() error { return n.edge.Load().relay.CheckEmpty() }
 `},

@@ -37,6 +37,7 @@ var flows = []struct {
 	{"moved", (*flow).moved},
 	{"purged", (*flow).purged},
 	{"untouched", (*flow).untouched},
+	{"erased", (*flow).erased},
 }
 
 const queueLimit = 8 // of the flow limited

@@ -19,6 +19,7 @@ type route struct {
 	headers     []string
 	small       bool          // no message has more than 4 KB
 	padding     int           // added to the size of each message
+	numbered    bool          // each message has its number as a property
 	delay       time.Duration // longest scheduled delay
 	lifetime    time.Duration // longest time to live
 }
@@ -105,6 +106,9 @@ func (p *producer) compose(r *checker.Request) (body []byte, headers []string) {
 		m.size = p.Rand.IntN(4 << 10)
 	}
 	headers = append([]string{"destination", to.destination, "persistent", strconv.FormatBool(!m.Volatile)}, to.headers...)
+	if to.numbered {
+		headers = append(headers, "number", strconv.Itoa(m.Key.Seq))
+	}
 	if to.delay > 0 {
 		delay := p.upTo(to.delay).Truncate(ms)
 		m.Due = time.Now().Add(delay).Truncate(ms)

@@ -10,7 +10,7 @@ import (
 )
 
 // A consumption is the model of one queue's history. Only consumers take messages from that queue, so at the end of
-// a round, its history must have exactly the persistent messages that they have received.
+// a round, its history must have exactly the persistent messages that they have received, except for erased ones.
 type consumption map[checker.Key]bool
 
 // replayable makes the round check the history of a route's queue.
@@ -27,17 +27,24 @@ func (w *Workload) noteReceived(source string, key checker.Key) {
 	}
 }
 
-// CheckHistory compares the history with the model, after Finish. mayLack says that disks have failed, so that a
-// reported gap excuses missing messages.
+// readAll passes each page of a queue's history since the start of the round to visit.
+func (w *Workload) readAll(source string, read func(stored.Query) (stored.Page, error), visit func(*stored.Page)) {
+	q := stored.Query{Queue: source[len("/queue/"):], From: w.began.Truncate(time.Millisecond), Bodies: true, Limit: 1 + w.Rand.IntN(100)}
+	for page := (stored.Page{}); !page.Done; q.After = page.Next {
+		w.await(func() (err error) {
+			page, err = read(q)
+			return err
+		})
+		visit(&page)
+	}
+}
+
+// CheckHistory compares the history with the model, after Finish. mayLack says that the nodes may have lost a part
+// of it, so that a reported gap excuses missing messages.
 func (w *Workload) CheckHistory(read func(stored.Query) (stored.Page, error), mayLack bool) {
 	for _, source := range slices.Sorted(maps.Keys(w.consumed)) {
 		model, listed, hasGap := w.consumed[source], consumption{}, false
-		q := stored.Query{Queue: source[len("/queue/"):], From: w.began.Truncate(time.Millisecond), Bodies: true, Limit: 1 + w.Rand.IntN(100)}
-		for page := (stored.Page{}); !page.Done; q.After = page.Next {
-			w.await(func() (err error) {
-				page, err = read(q)
-				return err
-			})
+		w.readAll(source, read, func(page *stored.Page) {
 			if page.Gap != nil && !mayLack {
 				w.Fail("%s: %v", source, page.Gap)
 			}
@@ -51,9 +58,10 @@ func (w *Workload) CheckHistory(read func(stored.Query) (stored.Page, error), ma
 					w.Fail("the history of %s says that %v was consumed in the future, at %v", source, key, m.At)
 				}
 			}
-		}
+		})
 		for key, persistent := range model {
-			if persistent && !listed[key] && !hasGap {
+			_, mayBeErased := w.erasures[source][key]
+			if excused := hasGap || mayBeErased; persistent && !listed[key] && !excused {
 				w.Fail("the history of %s lacks %s, and reports no gap", source, w.history.Timeline(key))
 			}
 		}

@@ -65,6 +65,7 @@ type Workload struct {
 	recovered bool            // see ClusterRecovered
 	began     time.Time
 	consumed  map[string]consumption // by destination
+	erasures  map[string]erasure     // by destination
 }
 
 // ClusterRecovered lets the bridge repeat its messages of this round, because a recovered cluster cannot rule out
@@ -85,7 +86,7 @@ func Start(cfg Config) *Workload {
 	w := &Workload{
 		Config: cfg, history: checker.Under(rules), producing: map[string]bool{}, consuming: map[string]bool{},
 		finishing: make(chan struct{}), drained: make(chan struct{}), hurry: make(chan struct{}),
-		began: time.Now(), consumed: map[string]consumption{},
+		began: time.Now(), consumed: map[string]consumption{}, erasures: map[string]erasure{},
 	}
 	for _, i := range w.Rand.Perm(len(flows))[:2+w.Rand.IntN(3)] {
 		flows[i].start(&flow{Workload: w, name: fmt.Sprint(flows[i].name, ".", w.Round)})

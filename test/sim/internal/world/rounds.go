@@ -44,6 +44,7 @@ func (w *World) runRound(number int) {
 		cfg.Remote = site([]*host{w.remote}, func() *process { return w.remote.process })
 	}
 	w.load = workload.Start(cfg)
+	w.loads = append(w.loads, w.load)
 	switch kind {
 	case chaos:
 		w.injectFaults(w.length)
@@ -61,9 +62,10 @@ func (w *World) runRound(number int) {
 	w.recoverCluster("recovery after a fault round")
 	w.checker.digestAt = uint64(len(w.checker.chain)) + 1 // while the queues have messages
 	w.load.Finish(w.checkIdle, w.checkEmpty)
-	w.disksFailed = w.disksFailed || kind == chaos || kind == damage
-	w.load.CheckHistory(w.readHistory, w.disksFailed)
+	w.historyLost = w.historyLost || kind == chaos || kind == damage
+	w.load.CheckHistory(w.readHistory, w.historyLost)
 	w.compareNodes()
+	w.checkErased()
 	for _, h := range w.allHosts() {
 		if err := balances.Check(context.Background(), h.socket()); err != nil {
 			w.checker.violation("%v", err)
@@ -91,6 +93,23 @@ func (w *World) readHistory(q history.Query) (history.Page, error) {
 		return history.Page{}, err
 	}
 	return b.History(context.Background(), q)
+}
+
+// checkErased reads the history of all rounds from each node. overlay.Simulation adds the method for that.
+func (w *World) checkErased() {
+	type reader interface {
+		ReadHistory(history.Query) (history.Page, error)
+	}
+	for _, h := range w.hosts {
+		for _, load := range w.loads {
+			load.CheckErased(h.ip(), func(q history.Query) (history.Page, error) {
+				if !h.up() {
+					return history.Page{}, fmt.Errorf("%s is down", h.ip())
+				}
+				return any(h.process.app).(reader).ReadHistory(q)
+			})
+		}
+	}
 }
 
 // inspect calls check for each inspected node. overlay.Simulation adds the methods that checks use.

@@ -40,6 +40,7 @@ func (m *checkedStore) Settle(index wal.Index, term uint64, membership []byte) {
 		return
 	}
 	m.checker.checkApplied(m.l.h, index, m.sum)
+	m.l.h.w.lastErasure = max(m.l.h.w.lastErasure, m.LastErasure())
 	if membership != nil {
 		m.checker.changedAt = max(m.checker.changedAt, index)
 	}
@@ -70,6 +71,9 @@ func (m *checkedStore) Restore(dir string) error {
 		time.Sleep(m.l.h.w.installTime)
 	}
 	m.ready, m.l.installed = "", true // the edge can close its clients before Restore returns
+	if w := m.l.h.w; m.LastErasure() < w.lastErasure {
+		w.historyLost = true
+	}
 	if err := m.Store.Restore(dir); err != nil {
 		return err
 	}

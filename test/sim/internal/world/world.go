@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/test/sim/internal/workload"
 )
@@ -46,7 +47,9 @@ type World struct {
 	wiped        *host
 	onElected    func(*process) // if not nil, called when a node is elected
 
-	disksFailed bool // a round has had faults that can cost a part of the history
+	loads       []*workload.Workload // of all rounds so far
+	historyLost bool                 // a fault of a disk, or a snapshot with a new erasure, may have cost a part of the history
+	lastErasure wal.Index            // that any node has applied
 }
 
 // Run simulates the seed of the trace until the last round ends or an invariant is violated.
