@@ -25,22 +25,12 @@ type agenda struct {
 	Last     wal.Index // the last erasure that this history knows
 	Due      wal.Index // the files must be pruned as soon as the log has dropped this entry; 0 if nothing is urgent
 	Floor    wal.Index // the index files that begin up to this entry may lack an erasure, and are given up
-	Waste    []stretch // entries with bytes that no record locates
+	Waste    []Range   // entries with bytes that no record locates
 	Pruned   int64     // the time of the last regular pruning
 	Since    int64     // if not 0, the history was off until then, and must not record earlier events of the log
 }
 
 const agendaName = "AGENDA"
-
-// A stretch is a range of entries, with both ends. The zero value is empty.
-type stretch struct{ First, Last wal.Index }
-
-func (s *stretch) include(i wal.Index) {
-	if s.First == 0 || i < s.First {
-		s.First = i
-	}
-	s.Last = max(s.Last, i)
-}
 
 // TurnOff removes the history in dir. If it is opened again, it begins at that time, although the log has older entries.
 func TurnOff(fsys vfs.FS, dir string) error {
@@ -97,7 +87,7 @@ func (h *History) openAgenda(applied wal.Index) (since int64) {
 	if applied == 0 { // the log may be that of another cluster, and repeats all erasures otherwise
 		a = agenda{Erasures: newErasures(), Since: a.Since}
 	} else if err != nil {
-		a.Waste = []stretch{{firstEntry, applied}}
+		a.Waste = []Range{{firstEntry, applied}}
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		h.warn(err)
@@ -144,7 +134,7 @@ func (a *agenda) finish(limit wal.Index) {
 }
 
 func (a *agenda) dropWaste(before wal.Index) {
-	a.Waste = slices.DeleteFunc(slices.Clone(a.Waste), func(s stretch) bool { return s.Last < before })
+	a.Waste = slices.DeleteFunc(slices.Clone(a.Waste), func(s Range) bool { return s.Last < before })
 }
 
 // changeAgenda changes the agenda in memory.
@@ -169,9 +159,9 @@ func (h *History) erase(entry wal.Index, e *store.Erasure) {
 	})
 }
 
-// addWaste notes stretches with waste, and forgets those whose segments are gone.
-func (h *History) addWaste(waste ...stretch) {
-	if waste = slices.DeleteFunc(waste, func(s stretch) bool { return s.First == 0 }); len(waste) == 0 {
+// addWaste notes entries with waste, and forgets those whose segments are gone.
+func (h *History) addWaste(waste ...Range) {
+	if waste = slices.DeleteFunc(waste, func(s Range) bool { return s.First == 0 }); len(waste) == 0 {
 		return
 	}
 	var oldest wal.Index

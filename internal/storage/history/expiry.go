@@ -78,7 +78,7 @@ func (h *History) hasPending(f *file) bool {
 }
 
 // earlierBodies returns the entries before a file with the bodies of its messages, which nothing may locate without the file.
-func (h *History) earlierBodies(f *file) (entries stretch) {
+func (h *History) earlierBodies(f *file) (entries Range) {
 	for _, b := range f.blocks {
 		records, _ := h.recordsOf(b) // an unreadable block locates nothing
 		for s := newScanner(b, records); s.next(); {

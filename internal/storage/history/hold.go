@@ -16,6 +16,14 @@ const maxRoom = 1 << 60
 // A Range includes the entries from First to Last.
 type Range struct{ First, Last wal.Index }
 
+// include extends r to an entry. The zero Range has none.
+func (r *Range) include(i wal.Index) {
+	if r.First == 0 || i < r.First {
+		r.First = i
+	}
+	r.Last = max(r.Last, i)
+}
+
 func (r Range) overlaps(first, last wal.Index) bool { return first <= r.Last && r.First <= last }
 
 func (f *file) isIn(r Range) bool { return f.first <= r.Last && !f.endsBefore(r.First) }

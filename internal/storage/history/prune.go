@@ -161,13 +161,13 @@ func (p *pruner) segmentsFrom(i wal.Index) []prunedSegment {
 }
 
 // soil marks the segments of some entries as dirty.
-func (p *pruner) soil(s stretch) {
+func (p *pruner) soil(s Range) {
 	for later := p.segmentsFrom(s.First); s.First <= s.Last && len(later) > 0 && later[0].first <= s.Last; later = later[1:] {
 		later[0].dirty = true
 	}
 }
 
-func (p *pruner) soilEntry(i wal.Index) { p.soil(stretch{i, i}) }
+func (p *pruner) soilEntry(i wal.Index) { p.soil(Range{i, i}) }
 
 // want keeps the bytes of a span.
 func (p *pruner) want(s store.Span) {
@@ -190,10 +190,10 @@ func (p *pruner) walk(ctx context.Context) error {
 			p.events = p.visitExits(s, b, p.events[:0])
 			err = p.visitArrivals(ctx, p.events, b)
 		case isLoss(err):
-			p.lack(stretch{b.first, b.last})
+			p.lack(Range{b.first, b.last})
 			p.touched[b.file], err = p.touched[b.file] || b.size > 0, nil
 		}
-		before := stretch{firstEntry, b.first - 1}
+		before := Range{firstEntry, b.first - 1}
 		if k > 0 {
 			before.First = p.blocks[k-1].last + 1
 		}
@@ -211,7 +211,7 @@ func (p *pruner) walk(ctx context.Context) error {
 }
 
 // lack notes entries without a readable block. Nothing can locate their messages, and any earlier copy may have left in them.
-func (p *pruner) lack(s stretch) {
+func (p *pruner) lack(s Range) {
 	p.incomplete = true
 	p.soil(s)
 }

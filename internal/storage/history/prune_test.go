@@ -699,7 +699,7 @@ func FuzzExtract(f *testing.F) {
 
 // FuzzAgenda checks that every agenda that is read can take another erasure.
 func FuzzAgenda(f *testing.F) {
-	a := agenda{Erasures: newErasures(), Waste: []stretch{{2, 3}}}
+	a := agenda{Erasures: newErasures(), Waste: []Range{{2, 3}}}
 	a.Erasures.add(5, &store.Erasure{Copies: copies(1, 2).Copies, Past: wholePast("q").Past})
 	data, err := a.encode()
 	if err != nil {

@@ -28,9 +28,9 @@ type recorder struct {
 	at       int64     // of the last event
 	overhead int       // bytes of the open block's places and actors
 
-	begun wal.Index  // see History.begun
-	since int64      // see agenda.Since; 0 once the history has begun
-	waste [2]stretch // in earlier files, and in the current one
+	begun wal.Index // see History.begun
+	since int64     // see agenda.Since; 0 once the history has begun
+	waste [2]Range  // in earlier files, and in the current one
 	keys  [4 * keySize]byte
 
 	remark    remark // the open block's last
@@ -287,7 +287,7 @@ func (r *recorder) Skip(index, lastErasure wal.Index) {
 
 func (r *recorder) Seal() {
 	r.h.addWaste(r.waste[0], r.waste[1])
-	r.waste = [2]stretch{}
+	r.waste = [2]Range{}
 	if r.open.last >= r.opened {
 		r.openFile(r.open.last + 1)
 	}
