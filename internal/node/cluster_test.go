@@ -40,6 +40,7 @@ func timeoutLine(log string) string {
 type testNode struct {
 	*Node
 	wantErr error // the result of Run
+	killed  bool  // the disk was taken away, so Run may return any error
 	t       *testing.T
 	name    string // as a member of a cluster
 	world   World
@@ -101,7 +102,7 @@ func (n *testNode) start() {
 	go func() { ended <- node.Run(ctx) }()
 	crash := sync.OnceFunc(func() {
 		cancel()
-		if err := <-ended; !errors.Is(err, n.wantErr) {
+		if err := <-ended; !n.killed && !errors.Is(err, n.wantErr) {
 			t.Errorf("node %s: %v", n.name, err)
 		}
 	})

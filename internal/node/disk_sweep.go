@@ -27,8 +27,7 @@ func (n *Node) runSweeps(ctx context.Context) error {
 			n.replica.ExpireLog(0)
 			continue
 		}
-		erasure := n.store.LastErasure() // before the cut, which thus includes it
-		plan, err := schedule.Poll(n.env.Now(), erasure, st.LastIndex, func() (wal.Index, error) { return n.replica.CutLog(ctx) })
+		plan, err := schedule.Poll(n.env.Now(), n.store.LastErasure(), st.LastIndex, func() (wal.Index, error) { return n.replica.CutLog(ctx) })
 		if err != nil {
 			return err
 		}
