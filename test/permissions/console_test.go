@@ -69,7 +69,7 @@ func TestRoleGivesNoDestination(t *testing.T) {
 	bodies := map[string]string{
 		"remove": allMessages, "retry": allMessages, "move": `{"all":true,"to":"queue://public.loot"}`, "copy": `{"all":true,"to":"queue://public.loot"}`,
 		"messages": `{"text":"x"}`, "queues": `{"name":"shop.new"}`, "topics": `{"name":"shop.new"}`, "history": `{"ids":["wanted"]}`,
-		"subscriptions": `{"client":"c","name":"n","topic":"shop.news"}`,
+		"subscriptions": `{"client":"c","name":"n","topic":"shop.news"}`, "erasures": `{"destination":">","all":true}`,
 	}
 	for pattern, methods := range api.Paths {
 		if strings.HasSuffix(pattern, "/cluster/transfer") { // the fixture would become a slave

@@ -14,7 +14,8 @@ func TestEveryRouteHasAnEquivalent(t *testing.T) {
 		if strings.HasPrefix(r.path, previewPrefix) {
 			continue // a preview has the restrictions of its route
 		}
-		if e, listed := equivalents[r.method+" "+r.path]; !listed || (e.Do != "") != (r.role > model.Monitor) || e.Page == "" && e.Operation == "" && !e.Own {
+		audited := r.role > model.Monitor && !strings.HasSuffix(r.path, "/consumed") // such a read writes its own record
+		if e, listed := equivalents[r.method+" "+r.path]; !listed || (e.Do != "") != audited || e.Page == "" && e.Operation == "" && !e.Own {
 			t.Errorf("%s %s needs the role %s; its entry in equivalents is %+v", r.method, r.path, r.role, e)
 		} else {
 			found++

@@ -18,7 +18,7 @@ func TestEveryOperationChecksTheRole(t *testing.T) {
 	session := reflect.ValueOf(m.With(model.User{Name: "ann", Role: model.Monitor}))
 	for i := range session.NumMethod() {
 		name, method := session.Type().Method(i).Name, session.Method(i)
-		if _, ofModel := reflect.TypeOf(m).MethodByName(name); ofModel || slices.Contains([]string{"Attempt", "HasRole", "Into", "May", "Serve", "Succeeded", "Typed", "UserID"}, name) {
+		if _, ofModel := reflect.TypeOf(m).MethodByName(name); ofModel || slices.Contains([]string{"Attempt", "AuditConsumed", "HasRole", "Into", "May", "Serve", "Succeeded", "Typed", "UserID"}, name) {
 			continue
 		}
 		args := make([]reflect.Value, method.Type().NumIn())
