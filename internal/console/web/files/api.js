@@ -19,6 +19,8 @@ export class Refused extends Error {
 /** Keeps a whole number as it was written if JavaScript cannot hold it: many a property is a long identifier. */
 const exact = (_, value, context) => (Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value);
 
+const parseExactly = (text) => JSON.parse(text, exact);
+
 /** Escapes a part of a path. A browser would resolve the names . and .., so the API accepts them after queue:// or topic://. */
 const segment = (part, i, path) => encodeURIComponent(/^\.\.?$/.test(part) ? `${path[i - 1].slice(0, -1)}://${part}` : part);
 
@@ -42,10 +44,10 @@ const unlessHalted = () => (halted ? new Promise(() => {}) : null);
  * Asks the API.
  * @param {string} method
  * @param {string[]} path segments, not escaped
- * @param {{query?: Object<string, any>, body?: any, repeatable?: boolean}} [options] repeatable marks a change that is safe to repeat
+ * @param {{query?: Object<string, any>, body?: any, repeatable?: boolean, parse?: (text: string) => any}} [options] repeatable marks a change that is safe to repeat
  * @returns {Promise<any>}
  */
-export async function ask(method, path, { query = {}, body, repeatable } = {}) {
+export async function ask(method, path, { query = {}, body, repeatable, parse = parseExactly } = {}) {
   await unlessHalted();
   const parameters = new URLSearchParams(Object.entries(query).filter(([, v]) => v != null && v !== ""));
   const init = { method, headers: {}, signal: AbortSignal.timeout(method === "GET" ? 15000 : 290000) };
@@ -67,7 +69,7 @@ export async function ask(method, path, { query = {}, body, repeatable } = {}) {
   await unlessHalted();
   if (r.status === 502 || r.status === 504) lost(); // from a load balancer
   if (!r.ok && r.headers.get("Content-Type")?.startsWith("text/plain")) throw new Refused((await r.text().catch(lost)).trim() || `${r.status} ${r.statusText}`, r.status);
-  const answer = r.status === 204 ? null : await r.text().then((text) => JSON.parse(text, exact)).catch(() => undefined);
+  const answer = r.status === 204 ? null : await r.text().then(r.ok ? parse : parseExactly).catch(() => undefined);
   if (answer?.code === "noRoute") throw new Refused("This is not available until the master is upgraded.", needsUpgrade);
   if (!r.ok) throw new Refused(answer?.detail ?? answer?.error ?? `${r.status} ${r.statusText}`, r.status, answer ?? {});
   if (answer === undefined) lost();

@@ -3,6 +3,7 @@
 import { clusterStatus, get, operate, post } from "./api.js";
 import { count, counted } from "./format.js";
 import { ask } from "./dialog.js";
+import { describeFilters } from "./filters.js";
 import { destinationLink, typedDestination } from "./names.js";
 import { Doubtful, Invalid, sentence } from "./problem.js";
 import { confirmRemoval } from "./removal.js";
@@ -26,7 +27,8 @@ const maxPlaces = 10000; // of a selection by the body
  * @param {Say} say
  * @returns {Promise<Choice>}
  */
-export async function matching(queue, { selector = "", correlationId = "", text = "" }, say) {
+export async function matching(queue, filters, say) {
+  const { selector = "", correlationId = "", text = "" } = filters;
   const places = [];
   let after = "", n = 0, upTo;
   do {
@@ -38,10 +40,10 @@ export async function matching(queue, { selector = "", correlationId = "", text 
     after = part.next;
     say(`Counting: ${counted(n, "message")} so far …`);
   } while (after);
-  if (text) return { selection: { places }, n }; // an operation cannot search bodies
+  if (text) return { selection: { places }, n, text: describeFilters(filters) }; // an operation cannot search bodies
   const conditions = [selector && (correlationId ? `(${selector}\n)` : selector), correlationId && `JMSCorrelationID = '${correlationId.replaceAll("'", "''")}'`];
   const both = conditions.filter(Boolean).join(" AND ");
-  return { selection: { ...(both ? { selector: both } : { all: true }), upTo }, n };
+  return { selection: { ...(both ? { selector: both } : { all: true }), upTo }, n, text: describeFilters(filters) };
 }
 
 /**

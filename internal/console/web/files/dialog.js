@@ -1,6 +1,7 @@
 // The dialogs: questions, forms and reports.
 
 import { el } from "./dom.js";
+import { valuesOf } from "./form.js";
 import { clearProblem, showProblem } from "./problem.js";
 
 /** @typedef {{name: string, label: string, value?: string, type?: string, options?: string[], required?: boolean}} Field type is that of an input, or "long" */
@@ -60,7 +61,7 @@ export function ask(title, { text, fields = [], action, danger, submit = (values
   const progress = el("output");
   const controls = /** @type {HTMLFieldSetElement} */ (el("fieldset", {}, entries, el("menu", {}, progress,
     el("button", { type: "button", onclick: cancel }, "Cancel"), el("button", { value: "yes", class: danger ? "danger" : "main" }, action))));
-  const form = el("form", {}, el("h2", {}, title), text ? el("p", {}, text) : null, controls);
+  const form = el("form", { novalidate: true }, el("h2", {}, title), text ? el("p", {}, text) : null, controls);
   const dialog = open(form);
   const { promise, resolve, reject } = Promise.withResolvers();
 
@@ -71,9 +72,10 @@ export function ask(title, { text, fields = [], action, danger, submit = (values
   async function send() {
     const confirmed = Boolean(entries.querySelector(".consent :checked"));
     clearProblem(entries);
-    controls.disabled = true;
     try {
-      resolve(await submit(Object.fromEntries(inputs.map((i) => [i.name, i.value])), { say: (text) => (progress.textContent = text), confirmed }));
+      const values = valuesOf(entries);
+      controls.disabled = true;
+      resolve(await submit(values, { say: (text) => (progress.textContent = text), confirmed }));
       dialog.close();
     } catch (/** @type {any} */ e) {
       controls.disabled = false;

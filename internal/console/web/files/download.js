@@ -1,7 +1,7 @@
 // Saves messages in the form of `quorate message export`.
 
 import { el } from "./dom.js";
-import { get } from "./api.js";
+import { ask } from "./api.js";
 import { count, localTimes } from "./format.js";
 
 /**
@@ -11,6 +11,26 @@ import { count, localTimes } from "./format.js";
 export function omissions({ damaged, gaps = [] }) {
   return damaged ? [`${count((damaged.ids?.length ?? 0) + (damaged.withoutId ?? 0))} damaged messages are not shown, because no node has a good copy.`] : gaps.map(localTimes);
 }
+
+/**
+ * Returns the text of each message in a page, whose first field is the list of them. Parsing and writing a message again
+ * would reorder its properties and round its numbers.
+ * @param {string} page
+ */
+function itemTexts(page) {
+  const texts = [];
+  for (let i = page.indexOf("[") + 1, depth = 0, start = 0, quoted = false; depth >= 0 && i < page.length; i++) {
+    const c = page[i];
+    if (c === "\\") i++;
+    else if (c === '"') quoted = !quoted;
+    else if (!quoted && "{[".includes(c) && depth++ === 0) start = i;
+    else if (!quoted && "}]".includes(c) && --depth === 0) texts.push(page.slice(start, i + 1));
+  }
+  return texts;
+}
+
+/** @param {string} text */
+const parsePage = (text) => ({ ...JSON.parse(text), items: itemTexts(text) });
 
 /**
  * Reads all pages of a list of messages into a file, and returns the result.
@@ -25,8 +45,8 @@ export async function download(name, route, query, say) {
   let n = 0, after = "", upTo;
   do {
     say(`Downloading: ${count(n)} messages so far …`);
-    const page = await get(route, { ...query, whole: true, limit: 1000, after, upTo });
-    parts.push(new Blob(page.items.map((/** @type {any} */ m) => JSON.stringify(m) + "\n")));
+    const page = await ask("GET", route, { query: { ...query, whole: true, limit: 1000, after, upTo }, parse: parsePage });
+    parts.push(new Blob(page.items.map((/** @type {string} */ text) => text + "\n")));
     missing.push(...omissions(page));
     n += page.items.length;
     after = page.next;

@@ -10,17 +10,23 @@ import { table } from "./table.js";
 const maxShown = 10; // queues
 
 /**
- * @param {() => void} changed is called after an action
+ * @param {() => import("./views/search.js").Search} list returns the search that the totals belong to
  * @returns {{root: HTMLElement, count: (search: Record<string, string>) => Promise<void>}}
  */
-export function matchesSection(changed) {
+export function matchesSection(list) {
   /** @type {Record<string, string>} */
   let filters = {};
+  let shownPattern = "";
+
   /** @type {(queue: string, operation: import("./bulk.js").Operation) => HTMLElement} */
-  const offer = (queue, operation) => button(`${labels[operation]} …`, () => act(root, async (say) => {
-    const outcome = await bulk(queue, operation, () => matching(queue, filters, say), say);
-    if (outcome) changed();
-    return outcome;
+  const offer = (queue, operation) => button(`${labels[operation]} …`, () => act(root, (say) => {
+    const patternOfRow = shownPattern;
+    return list().withFilters(async ({ queues: pattern = "", ...wanted }) => {
+      if (pattern !== patternOfRow) return { title: "Nothing was done", text: "The search now covers other queues. Check its results, and try again." };
+      const outcome = await bulk(queue, operation, () => matching(queue, wanted, say), say);
+      if (outcome) list().search();
+      return outcome;
+    });
   }), { role: "operator", danger: operation === "remove" });
   const queues = table([
     { label: "Queue", value: ([name]) => name, cell: ([name]) => el("a", { href: to(["queues", name], filters) }, name) },
@@ -31,10 +37,10 @@ export function matchesSection(changed) {
   const root = el("div", { class: "matches", hidden: true }, total, queues.root);
 
   /** @param {Record<string, string>} search */
-  async function countAll({ queues: pattern, ...wanted }) {
+  async function countAll({ queues: pattern = "", ...wanted }) {
     /** @type {Map<string, number>} */
     const found = new Map();
-    filters = wanted;
+    [filters, shownPattern] = [wanted, pattern];
     root.hidden = true;
     queues.clear();
     for (let after = ""; after !== undefined; ) {

@@ -4,6 +4,8 @@ import { el, to } from "./dom.js";
 import { get } from "./api.js";
 import { age, bytes, moment } from "./format.js";
 import { omissions } from "./download.js";
+import { filterInputs, filters } from "./filters.js";
+import { valuesOf, withValues } from "./form.js";
 import { pager } from "./paging.js";
 import { clearProblem, showProblem } from "./problem.js";
 import { table } from "./table.js";
@@ -12,16 +14,6 @@ import { table } from "./table.js";
 /** @typedef {Record<string, any>} Message as the API returns it */
 
 const pageSize = 20;
-
-/** The labels of the filters, by the names of their parameters. */
-export const filters = { correlationId: "Correlation ID", selector: "Selector, e.g. color = 'red'", text: "Body contains" };
-
-/**
- * @param {Record<string, string>} labels by the name of the parameter
- * @param {Record<string, string>} query
- */
-export const filterInputs = (labels, query) => Object.entries(labels).map(([name, label]) =>
-  el("div", { class: "field" }, el("input", { type: "search", name, value: query[name] ?? "", placeholder: label, title: label, "aria-label": label })));
 
 /** @param {Message} m */
 const preview = ({ body }) => (body.text ?? (body.map || body.list ? JSON.stringify(body.map ?? body.list) : body.kind)).slice(0, 120);
@@ -65,13 +57,13 @@ export function messageList(path, query, { route, columns, fields = filters, emp
   const results = el("div", {}, actions, rows.root, el("p", { class: "pages" }, pages.root, " ", damage));
   const root = el("div", { class: "messages" }, form, results);
   const look = () => root.dispatchEvent(new Event("now", { bubbles: true }));
-  const entered = () => Object.fromEntries([...form.querySelectorAll("input")].map((i) => [i.name, i.value]));
-  let values = entered();
+  let values = valuesOf(form);
   form.addEventListener("input", (e) => /** @type {HTMLInputElement} */ (e.target).value || filter()); // the field's own button clears it without a change event
 
   function filter() {
-    if (JSON.stringify(entered()) === JSON.stringify(values)) return;
-    values = entered();
+    const entered = valuesOf(form);
+    if (JSON.stringify(entered) === JSON.stringify(values)) return;
+    values = entered;
     history.replaceState(null, "", to(path, values));
     pages.restart();
     rows.clear();
@@ -94,5 +86,8 @@ export function messageList(path, query, { route, columns, fields = filters, emp
     rows.fill(found.items);
     damage.textContent = omissions(found).join(" ");
   }
-  return { root, refresh, rows, filters: () => values };
+
+  /** @type {import("./form.js").WithValues} */
+  const withFilters = (use) => withValues(form, (entered) => (filter(), use(entered)));
+  return { root, refresh, rows, withFilters };
 }

@@ -26,7 +26,7 @@ export function messages(path, query) {
   const root = el("div", {},
     el("div", { class: "bar titled" }, el("h2", {}, "Messages"),
       el("a", { href: to(["scheduled"], { destination: `queue://${name}` }) }, "Scheduled messages"), el("a", { href: to([...path, "consumed"]) }, "Consumed messages"),
-      button("Download", () => act(root, (say) => download(name, route, list.filters(), say)), { title: "Save all matching messages as JSON lines" })),
+      button("Download", () => act(root, (say) => list.withFilters((filters) => download(name, route, filters, say))), { title: "Save all matching messages as JSON lines" })),
     list.root);
 
   let gone = false; // the last ticked message has left the list, which must not come to mean all the others
@@ -39,16 +39,16 @@ export function messages(path, query) {
   describe(false);
 
   /** @param {import("./bulk.js").Operation} operation */
-  const apply = (operation) => act(root, async (say) => {
+  const apply = (operation) => act(root, (say) => list.withFilters(async (filters) => {
     if (gone) {
       describe(false);
       throw new Error("The selected messages are no longer available. Select other messages, or press the button again to apply it to all matching messages.");
     }
-    const places = [...ticked], filters = list.filters();
-    const outcome = await bulk(name, operation, async () => (places.length ? { selection: { places }, n: places.length } : matching(name, filters, say)), say);
+    const places = [...ticked], text = "Only the rows that you have selected are affected.";
+    const outcome = await bulk(name, operation, async () => (places.length ? { selection: { places }, n: places.length, text } : matching(name, filters, say)), say);
     if (outcome?.complete && operation !== "copy") list.rows.untick();
     return outcome;
-  });
+  }));
 
   /** @param {{deadLetters: boolean}} queue */
   function refresh(queue) {

@@ -53,7 +53,7 @@ export function clearProblem(form) {
 export function showProblem(form, error) {
   const fields = /** @type {HTMLInputElement[]} */ ([...form.querySelectorAll("[name]")]);
   const field = fields.length === 1 ? fields[0] : fields.find((f) => f.name === error.field);
-  const consent = error instanceof Doubtful ? el("label", { class: "consent" }, el("input", { type: "checkbox", required: true }), error.consent) : null;
+  const consent = error instanceof Doubtful ? el("label", { class: "consent" }, el("input", { type: "checkbox" }), error.consent) : null;
   const problem = el("div", { class: "problem", role: "alert" }, el("p", {}, sentence(error.message)), consent);
   if (form.querySelector(".problem")?.textContent === problem.textContent) return field; // a screen reader would repeat it
   clearProblem(form);

@@ -5,6 +5,8 @@ import { ask as call, get, remove } from "./api.js";
 import { count, localTimes, moment } from "./format.js";
 import { ask } from "./dialog.js";
 import { act } from "./act.js";
+import { describeFilters, filters } from "./filters.js";
+import { Invalid } from "./problem.js";
 
 /** @typedef {{queue?: string, client?: string, subscription?: string}} Source */
 /** @typedef {Record<string, any>} Replay as the API returns it */
@@ -51,10 +53,11 @@ async function confirm(selection) {
   if (!counted) return null;
   const { request, r } = counted;
   if (!r.total) throw new Error(["No consumed messages match.", ...omissionsOf(r)].join(" "));
-  const unfinished = (await get(["replays"])).some((/** @type {Replay} */ o) => ["source", "target", "selector", "correlationId"].every((key) => o[key] === r[key]));
+  const unfinished = (await get(["replays"])).some((/** @type {Replay} */ o) => ["source", "target", ...Object.keys(filters)].every((key) => o[key] === r[key]));
   if (unfinished) throw new Error("A replay with the same filters and target is unfinished. Continue or abandon it first.");
   const text = [
-    `The messages were ${periodOf(r)}.`,
+    `The messages of ${r.source} were ${periodOf(r)}.`,
+    describeFilters(request),
     r.repeats && `${count(r.repeats)} copies from earlier replays are left out, because the period has their originals.`,
     r.creates && `${r.creates} does not exist, so the replay creates it.`,
     ...omissionsOf(r),
@@ -67,7 +70,7 @@ async function confirm(selection) {
 /**
  * Creates the section that shows the unfinished replays of a queue or subscription.
  * @param {Source} source
- * @returns {import("./parts.js").View & {begin: (filters: Record<string, string>) => Promise<void>}}
+ * @returns {import("./parts.js").View & {begin: (filters: Record<string, string>) => Promise<import("./act.js").Result>}}
  */
 export function replaySection(source) {
   const root = el("div", { class: "replays", "aria-live": "polite" });
@@ -85,17 +88,19 @@ export function replaySection(source) {
 
   /** @param {Replay} r */
   function card(r) {
-    const filters = { selector: r.selector, correlationId: r.correlationId };
+    const filtered = Object.fromEntries(Object.keys(filters).map((name) => [name, r[name]]));
     const abandon = () => ask("Abandon the replay?", {
-      text: "The messages that it has sent stay in their target. A new replay would send them again.", action: "Abandon", danger: true,
+      text: `It sends the messages of ${r.source} that were ${periodOf(r)} to ${r.target}. ${describeFilters(r)} ` +
+        "The messages that it has sent stay in their target. A new replay would send them again.",
+      action: "Abandon", danger: true,
       submit: () => remove(["replays", r.id]).then(() => `Abandoned the replay to ${r.target}`),
     });
     return el("div", { class: "card" },
-      el("p", {}, `Replay to ${r.target} of the messages ${periodOf(r)} `, el("small", {}, Object.values(filters).filter(Boolean).join(", "))),
+      el("p", {}, `Replay to ${r.target} of the messages ${periodOf(r)} `, el("small", {}, describeFilters(r))),
       el("progress"),
       el("div", { class: "bar" }, el("output"),
         button("Stop", () => void running.delete(r.id)),
-        button("Continue", () => act(root, () => run({ ...source, ...filters, to: r.to, unfinished: "resume" })), { role: "operator" }),
+        button("Continue", () => act(root, () => run({ ...source, ...filtered, to: r.to, unfinished: "resume" })), { role: "operator" }),
         button("Abandon …", () => act(root, abandon), { role: "operator", danger: true })));
   }
 
@@ -123,12 +128,12 @@ export function replaySection(source) {
     return result;
   }
 
-  /** @param {Record<string, string>} filters */
-  const begin = (filters) => act(root, async () => {
-    if (!filters.from) throw new Error("Choose the beginning of the period first.");
-    const request = await confirm({ ...source, ...filters });
+  /** @param {Record<string, string>} values of the search form */
+  async function begin(values) {
+    if (!values.from) throw new Invalid("from", "A replay needs the beginning of its period");
+    const request = await confirm({ ...source, ...values });
     return request && run(request);
-  });
+  }
 
   async function refresh() {
     const all = (await get(["replays"])).filter((/** @type {Replay} */ r) => Object.entries(source).every(([key, value]) => (r[key] ?? "") === value));

@@ -6,7 +6,7 @@ import { moment } from "./format.js";
 import { ask } from "./dialog.js";
 import { act } from "./act.js";
 import { Doubtful, Invalid } from "./problem.js";
-import { parseProperty } from "./values.js";
+import { parseProperties } from "./values.js";
 
 const fields = [
   { name: "text", label: "Message body", type: "long" },
@@ -18,11 +18,8 @@ const fields = [
 
 /** @param {Record<string, string>} values of the form */
 function messageOf({ text, properties: lines, correlationId, priority, delay }) {
-  const filled = lines.split("\n").filter((l) => l.trim());
-  const wrong = filled.find((l) => !l.includes("="));
-  if (wrong) throw new Invalid("properties", `"${wrong}" does not have the form name=value`);
   if (Number(delay) < 0) throw new Invalid("delay", "The delay must not be negative");
-  const properties = Object.fromEntries(filled.map(parseProperty));
+  const properties = parseProperties(lines);
   if (Number(delay)) properties.AMQ_SCHEDULED_DELAY = { long: String(Math.round(Number(delay) * 1000)) };
   return { text, correlationId, priority: priority === "" ? undefined : Number(priority), properties };
 }

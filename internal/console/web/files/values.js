@@ -1,19 +1,33 @@
 // The typed values of message properties, as the JSON API writes them.
 
+import { Invalid } from "./problem.js";
+
 const types = ["string", "boolean", "byte", "short", "int", "long", "float", "double", "char", "bytes"];
 
 /**
  * Parses name=text or name:type=value into a member of the field "properties". The API checks the value.
  * @param {string} line
+ * @returns {[string, any]}
  */
-export function parseProperty(line) {
-  const at = line.indexOf("=");
-  const name = line.slice(0, at).trim();
-  const text = line.slice(at + 1);
-  const colon = name.lastIndexOf(":");
-  const type = name.slice(colon + 1);
-  if (colon < 0 || !types.includes(type)) return [name, text];
-  return [name.slice(0, colon), { [type]: type === "string" || type === "char" ? text : text.trim() }];
+function parseProperty(line) {
+  const [, key, text] = line.match(/^([^=]*)=(.*)$/s) ?? [];
+  const [, name = "", type] = key?.trim().match(/^(.*?)(?::([^:]*))?$/s) ?? [];
+  if (!name) throw new Invalid("properties", `"${line}" does not have the form name=value`);
+  if (type === undefined) return [name, text];
+  if (!types.includes(type)) throw new Invalid("properties", `"${type}" is none of the types ${types.join(", ")}. If it belongs to the name, write ${name}:${type}:string=${text}`);
+  return [name, { [type]: type === "string" || type === "char" ? text : text.trim() }];
+}
+
+/**
+ * Parses one property in each line.
+ * @param {string} lines
+ * @returns {Record<string, any>}
+ */
+export function parseProperties(lines) {
+  const all = lines.split("\n").filter((line) => line.trim()).map(parseProperty);
+  const repeated = all.find(([name], i) => all.findIndex(([other]) => other === name) < i);
+  if (repeated) throw new Invalid("properties", `The property "${repeated[0]}" is given twice`);
+  return Object.fromEntries(all);
 }
 
 /**

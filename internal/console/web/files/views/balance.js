@@ -36,7 +36,7 @@ export function subscription(path, query) {
   const name = path[1], client = query.client ?? "";
   const [tiles, balance] = [el("div", { class: "tiles" }), balanceSection()];
   const messages = messageSearch(path, query, { route: ["subscription", "messages"], fixed: { client, name }, link: (m) => to([...path, m.place], { client }) });
-  const save = () => act(root, (say) => download(name, ["subscription", "messages"], { client, name, ...messages.search() }, say));
+  const save = () => act(root, (say) => messages.withFilters((filters) => download(name, ["subscription", "messages"], { client, name, ...filters }, say)));
   /** @type {HTMLElement} */
   const root = el("section", {},
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), " / ", client ? `${name} (client ${client})` : name),

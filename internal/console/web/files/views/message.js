@@ -1,38 +1,55 @@
 import { el, to } from "../dom.js";
-import { get } from "../api.js";
+import { get, Refused } from "../api.js";
 import { bytes, moment } from "../format.js";
 import { orMissing } from "../parts.js";
 import { typed } from "../values.js";
 
 /**
- * Returns the route of a message, and the links to the lists that it belongs to.
- * @param {string[]} path of the view
- * @param {string} client of a subscription
- * @returns {{route: string[], query?: Record<string, string>, parents: [string, string][]}}
+ * Finds a consumed message by its id and the time of its acknowledgement, which stay the same on every node.
+ * @param {string[]} route of the list
+ * @param {Record<string, string>} query
+ * @param {string} time
  */
-function locate([kind, name, place], client) {
-  const parents = (all, one) => [[all, to([kind])], [one, to([kind, name], { client })]];
-  switch (kind) {
-    case "scheduled": return { route: [kind, "messages", name], parents: [["Scheduled messages", to([kind])]] };
-    case "subscriptions": return { route: ["subscription", "messages", place], query: { client, name }, parents: parents("Durable subscribers", name) };
-    case "bin": return { route: [kind, name, "messages", place], parents: parents("Bin", `entry ${name}`) };
-    default: return { route: [kind, name, "messages", place], parents: parents("Queues", name) };
+async function findConsumed(route, query, time) {
+  const consumed = Date.parse(time);
+  for (let after = ""; consumed && after !== undefined; ) {
+    const page = await get(route, { ...query, from: time, until: new Date(consumed + 1).toISOString(), whole: true, after });
+    const found = page.items.find((m) => (m.id ?? "") === query.id);
+    if (found) return found;
+    after = page.next;
   }
+  throw new Refused("The history does not have this message.", 404);
+}
+
+/**
+ * Returns how to load a message, and the links to the lists that it belongs to.
+ * @param {string[]} path of the view
+ * @param {Record<string, string>} query has the client of a subscription, and the id of a consumed message
+ * @returns {{load: () => Promise<any>, parents: [string, string][]}}
+ */
+function locate([kind, name, place, time], { client = "", id = "" }) {
+  const parents = [[{ subscriptions: "Durable subscribers", bin: "Bin" }[kind] ?? "Queues", to([kind])], [kind === "bin" ? `entry ${name}` : name, to([kind, name], { client })]];
+  const [owner, query] = kind === "subscriptions" ? [["subscription"], { client, name }] : [[kind, name], {}];
+  if (kind === "scheduled") return { load: () => get([kind, "messages", name]), parents: [["Scheduled messages", to([kind])]] };
+  if (place !== "consumed") return { load: () => get([...owner, "messages", place], query), parents };
+  return { load: () => findConsumed([...owner, place], { ...query, id }, time), parents: [...parents, ["consumed messages", to([kind, name, place], { client })]] };
 }
 
 /** One message, with its body as text, JSON, XML or hex. */
-export default function message(path, { client = "" }) {
-  const { route, query, parents } = locate(path, client);
+export default function message(path, query) {
+  const { load, parents } = locate(path, query);
   const content = el("div");
   const root = el("section", {}, el("h1", {}, parents.flatMap(([label, href]) => [el("a", { href }, label), " / "]), "message"), content);
   async function refresh() {
     if (content.childElementCount) return; // it does not change
-    const m = await get(route, query);
+    const m = await load();
     const row = ([name, value]) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, String(value)));
     const property = ({ name, type, text }) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, text), el("td", {}, el("small", {}, type)));
+    const delivery = m.consumed ? { "Sent by": m.sender, Consumed: moment(m.consumed), "Consumed by": m.consumer }
+      : { JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "In flight to": m.consumer };
     const headers = { JMSMessageID: m.id, JMSDestination: m.destination, "Original destination": m.original, JMSTimestamp: moment(m.sent), JMSExpiration: moment(m.expires), JMSPriority: m.priority,
       JMSDeliveryMode: m.persistent ? "PERSISTENT" : "NON_PERSISTENT", JMSReplyTo: m.replyTo, JMSCorrelationID: m.correlationId, JMSType: m.type, JMSXGroupID: m.group, JMSXUserID: m.user,
-      JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "In flight to": m.consumer, "Job ID": m.job?.name, "Next delivery": moment(m.job?.at), Size: bytes(m.size) };
+      ...delivery, "Job ID": m.job?.name, "Next delivery": moment(m.job?.at), Size: bytes(m.size) };
     content.replaceChildren(
       el("p", {}, el("a", { href: to(["trace"], { id: m.id }) }, "Trace this message")),
       el("div", { class: "two" },

@@ -51,7 +51,7 @@ export default function queue([, name], query) {
   root.append(policy.root);
 
   function purge() {
-    return discard(root, `the queue ${name}`, { method: "POST", path: [...path, "purge"], action: "Purge" });
+    return discard(root, `the queue ${name}`, { method: "POST", path: [...path, "purge"], action: "Purge", text: "A purge ignores the filters of the list." });
   }
   function drop() {
     return discard(root, `the queue ${name}`, { method: "DELETE", path, action: "Delete", next: "#/queues" });

@@ -5,7 +5,8 @@ import { ask as call } from "../api.js";
 import { moment } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
-import { contentColumns, filters, messageList } from "../message_list.js";
+import { filters } from "../filters.js";
+import { contentColumns, messageList } from "../message_list.js";
 import { twoLines } from "../parts.js";
 import { Doubtful } from "../problem.js";
 import { discard } from "../removal.js";
@@ -22,10 +23,9 @@ const repetition = (j) => (j.cron ? `cron ${j.cron}` : j.left ? `every ${j.perio
  */
 function reschedule(job) {
   /** @type {import("../dialog.js").Submit} */
-  async function submit(values, { confirmed }) {
-    const at = new Date(values.at);
-    if (at < new Date() && !confirmed) throw new Doubtful("at", "This time has passed", "Deliver the message now");
-    await call("PUT", ["scheduled", job.name], { query: { force: confirmed || undefined }, body: { at: at.toISOString() } });
+  async function submit({ at }, { confirmed }) {
+    if (Date.parse(at) < Date.now() && !confirmed) throw new Doubtful("at", "This time has passed", "Deliver the message now");
+    await call("PUT", ["scheduled", job.name], { query: { force: confirmed || undefined }, body: { at } });
     return confirmed ? `The message is due now in ${job.destination}` : `Rescheduled the message for ${job.destination} to ${moment(at)}`;
   }
   const fields = [{ name: "at", label: "Delivery time (your time zone)", type: "datetime-local", value: moment(job.at).replace(" ", "T"), required: true }];

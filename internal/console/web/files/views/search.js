@@ -3,14 +3,16 @@
 import { button, el, to } from "../dom.js";
 import { get } from "../api.js";
 import { omissions } from "../download.js";
+import { filterInputs, filters } from "../filters.js";
+import { withValues } from "../form.js";
 import { matchesSection } from "../matches.js";
-import { contentColumns, filterInputs, filters, sentColumn, stateColumn } from "../message_list.js";
+import { contentColumns, sentColumn, stateColumn } from "../message_list.js";
 import { clearProblem, showProblem } from "../problem.js";
 import { table } from "../table.js";
 
 const pageSize = 50;
 
-/** @typedef {import("../parts.js").View & {search: () => Record<string, string>}} Search search starts again, and returns the filled fields */
+/** @typedef {import("../parts.js").View & {search: () => void, withFilters: import("../form.js").WithValues}} Search withFilters passes the filled fields */
 
 /** @typedef {import("../table.js").Column} Column */
 /** @typedef {ReturnType<typeof matchesSection>} Totals */
@@ -26,28 +28,41 @@ export function pagedSearch(path, { route, fixed, fields, columns, totals }) {
   const progress = el("small");
   const missing = el("ul", { class: "warnings" });
   const more = button("More", () => ((run.wanted += pageSize), look()));
-  const form = el("form", { class: "bar filters", onsubmit: (/** @type {Event} */ e) => (e.preventDefault(), search()) }, ...fields, el("button", { type: "submit" }, "Search"));
+  const form = el("form", { class: "bar filters", novalidate: true, onsubmit: (/** @type {Event} */ e) => (e.preventDefault(), search()) }, ...fields, el("button", { type: "submit" }, "Search"));
   const root = el("div", {}, form, totals?.root, missing, t.root, el("p", { class: "pages" }, more, " ", progress));
   const look = () => root.dispatchEvent(new Event("now", { bubbles: true }));
-  let run = start();
+  /** @param {Record<string, string>} values */
+  const runOf = (values) => ({ values, items: /** @type {any[]} */ ([]), missing: new Set(), after: "", wanted: pageSize, done: false });
+  /** @param {Record<string, string>} values */
+  const filled = (values) => Object.fromEntries(Object.entries(values).filter(([, value]) => value));
+  let run = { ...runOf({}), done: true };
+  withValues(form, start);
 
-  function start() {
+  /** @param {Record<string, string>} entered */
+  function start(entered) {
     t.root.hidden = more.hidden = true;
     progress.textContent = missing.textContent = "";
     t.clear();
     clearProblem(form);
-    const filled = [...form.querySelectorAll("input")].filter((i) => i.value);
-    const values = Object.fromEntries(filled.map((i) => [i.name, i.type === "datetime-local" ? new Date(i.value).toISOString() : i.value]));
-    totals?.count(values);
-    return { values, items: /** @type {any[]} */ ([]), missing: new Set(), after: "", wanted: pageSize, done: false };
+    run = runOf(filled(entered));
+    totals?.count(run.values);
   }
 
-  function search() {
-    run = start();
+  /** @param {Record<string, string>} entered */
+  function restart(entered) {
+    start(entered);
     history.replaceState(null, "", to(path, { ...fixed, ...run.values }));
     look();
-    return run.values;
   }
+
+  const search = () => void withValues(form, restart);
+
+  /** @type {import("../form.js").WithValues} */
+  const withFilters = (use) => withValues(form, (entered) => {
+    const listIsOutdated = JSON.stringify(filled(entered)) !== JSON.stringify(run.values) || form.querySelector(".problem");
+    if (listIsOutdated) restart(entered);
+    return use(run.values);
+  });
 
   async function refresh() {
     const mine = run, searching = () => !mine.done && mine.items.length < mine.wanted;
@@ -71,7 +86,7 @@ export function pagedSearch(path, { route, fixed, fields, columns, totals }) {
     progress.textContent = searching() ? "Searching …" : "";
     if (searching()) look();
   }
-  return { root, refresh, search };
+  return { root, refresh, search, withFilters };
 }
 
 /**
@@ -95,7 +110,7 @@ export default function search(path, query) {
   /** @type {Search} */
   const list = messageSearch(path, query, {
     route: ["messages"], fields: { queues: "Queues, e.g. orders.>" }, link: (m) => to(["queues", m.queue, m.place]),
-    columns: [{ label: "Queue", value: (m) => m.queue }], totals: matchesSection(() => list.search()),
+    columns: [{ label: "Queue", value: (m) => m.queue }], totals: matchesSection(() => list),
   });
   return { root: el("section", {}, el("h1", {}, "Search pending messages"), list.root), refresh: list.refresh };
 }
