@@ -204,6 +204,24 @@ func TestPagesTellScheduledMessagesApart(t *testing.T) {
 	page.See("tr", "queue://later, due")
 }
 
+func TestPagesEraseWhatTheSearchSelects(t *testing.T) {
+	page := openMessaging(t, nil)
+	for _, body := range []string{"ann 1", "ann 2", "bob"} {
+		page.console.Send(t, "orders", body)
+	}
+	page.console.Consume(t, "orders", 1)
+	page.open("#/search")
+	page.Press("Erase …")
+	page.Report("An erasure needs")
+	page.Choose("[name=text]", "ann")
+	page.Press("Erase …")
+	page.See("dialog", "(history: 1, pending: 1). Body contains: “ann”.")
+	page.Confirm()
+	page.Report("Erased 2 messages")
+	page.open("#/queues/orders")
+	page.bodies("bob")
+}
+
 func TestPagesFindMessages(t *testing.T) {
 	page := openMessaging(t, nil)
 	for i := range 45 {

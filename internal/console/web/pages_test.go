@@ -84,10 +84,13 @@ func TestPagesKeepToTheSelection(t *testing.T) {
 func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	page := openBrowser(t)
 	s := openFor(t, nil, nil, func(c *master.Config) { c.Bin = master.Bin{Keep: time.Hour, Bytes: 1} })
+	s.Send(t, "orders", "consumed")
+	s.Consume(t, "orders", 1)
 	s.Send(t, "orders", "1")
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Press("Purge …")
 	page.See("dialog p", "cannot be undone. The bin cannot keep")
+	page.See("dialog p", "consumed messages stay in the history")
 	page.Until(`!document.body.innerText.includes("force")`)
 	s.Send(t, "orders", "2")
 	page.Confirm()
@@ -98,6 +101,8 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	page.Confirm()
 	page.Report("This removed 2 messages. This cannot be undone.")
 	page.See(".reason.empty", "")
+	page.Click(`a[href$="/consumed"]`)
+	page.See(".consumed .preview", "consumed")
 }
 
 func TestPagesDeleteOnlyTheConfirmedMessagesOfTheBin(t *testing.T) {

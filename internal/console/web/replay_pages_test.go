@@ -25,7 +25,7 @@ func TestPagesReplay(t *testing.T) {
 	page.Visit(address, "#/queues/orders")
 	page.Click(`a[href="#/queues/orders/consumed"]`)
 	page.Run(`URL.createObjectURL = (blob) => (blob.text().then((text) => (window.saved = text)), "#")`)
-	page.Run(`HTMLAnchorElement.prototype.click = () => {}`) // the browser must not write a file
+	page.Run(`HTMLAnchorElement.prototype.click = function () { this.download || HTMLElement.prototype.click.call(this) }`) // the browser must not write a file
 	page.Click(".consumed td a")
 	page.See("pre", "<i>order 1</i>")
 	page.See(".facts tr", "rate2double")
@@ -60,11 +60,13 @@ func TestPagesReplay(t *testing.T) {
 	page.Until(`window.sent.includes("[" + window.saved.trim().replace("\n", ",") + "]")`)
 
 	page.Choose("input[name=correlationId]", "a")
+	page.Choose("input[name=text]", "order 1")
 	page.Press("Replay …")
 	page.Submit("to", "auto.>")
 	page.Problem("to", "wildcard")
+	page.Choose("dialog [name=ids]", "Assign new IDs, for consumers that drop duplicates")
 	page.Enter("to", "repair")
-	page.See("dialog", "Correlation ID: “a”")
+	page.See("dialog", "Correlation ID: “a”. Body contains: “order 1”. The copies get new IDs.")
 	page.See("dialog", "Replay 1 message(s) to queue://repair?")
 	page.See("dialog", "queue://repair does not exist")
 	page.Confirm()
@@ -72,7 +74,7 @@ func TestPagesReplay(t *testing.T) {
 	page.Confirm()
 	page.Absent(".replays .card")
 
-	page.Call("/replays", `{"queue":"orders","from":"2020-01-01T00:00:00Z","to":"repair"}`)
+	page.Call("/replays", `{"queue":"orders","from":"2020-01-01T00:00:00Z","to":"repair","text":"order"}`)
 	page.See(".replays output", "0 of 2 sent: unfinished")
 	page.EveryLook("consumed")
 	page.Press("Continue")

@@ -18,32 +18,24 @@ export const labels = { move: "Move", copy: "Copy", retry: "Retry", remove: "Rem
 const pastTense = { move: "Moved", copy: "Copied", retry: "Returned", remove: "Removed" };
 
 const defaultPortion = 1000; // messages per request, so that the progress can be shown
-const maxPlaces = 10000; // of a selection by the body
 
 /**
  * Counts the messages that match filters. The result excludes later messages.
  * @param {string} queue
- * @param {Record<string, string>} filters
+ * @param {Record<string, string>} filters none is empty
  * @param {Say} say
  * @returns {Promise<Choice>}
  */
 export async function matching(queue, filters, say) {
-  const { selector = "", correlationId = "", text = "" } = filters;
-  const places = [];
   let after = "", n = 0, upTo;
   do {
-    const part = await get(["queues", queue, text ? "messages" : "count"], { selector, correlationId, text, after, limit: 1000 });
-    places.push(...(part.items ?? []).map((/** @type {{place: string}} */ m) => m.place));
-    if (places.length > maxPlaces) throw new Error(`More than ${count(maxPlaces)} messages contain the text. Use a selector for so many.`);
-    n += part.items?.length ?? part.messages;
+    const part = await get(["queues", queue, "count"], { ...filters, after });
+    n += part.messages;
     upTo ??= part.upTo;
     after = part.next;
     say(`Counting: ${counted(n, "message")} so far …`);
   } while (after);
-  if (text) return { selection: { places }, n, text: describeFilters(filters) }; // an operation cannot search bodies
-  const conditions = [selector && (correlationId ? `(${selector}\n)` : selector), correlationId && `JMSCorrelationID = '${correlationId.replaceAll("'", "''")}'`];
-  const both = conditions.filter(Boolean).join(" AND ");
-  return { selection: { ...(both ? { selector: both } : { all: true }), upTo }, n, text: describeFilters(filters) };
+  return { selection: { ...filters, all: !Object.keys(filters).length, upTo }, n, text: describeFilters(filters) };
 }
 
 /**
@@ -51,17 +43,17 @@ export async function matching(queue, filters, say) {
  * nobody should repeat the request blindly.
  * @param {string[]} route
  * @param {Choice} choice
- * @param {boolean} force
+ * @param {Record<string, any>} query
  * @param {Say} say
  * @returns {Promise<{done: number, cause?: string, fate?: Fate}>}
  */
-async function inPortions(route, { selection, n, portion = n }, force, say) {
+async function inPortions(route, { selection, n, portion = n }, query, say) {
   for (let done = 0; ; ) {
     say(`${count(done)} of ${count(n)} …`);
     const most = Math.min(portion, n - done);
     let part;
     try {
-      part = await operate(route, { ...selection, most }, { force: force || undefined });
+      part = await operate(route, { ...selection, most }, query);
     } catch (/** @type {any} */ e) {
       done += e.done?.done ?? 0;
       if (!done) throw e;
@@ -89,12 +81,12 @@ export async function bulk(queue, operation, choose, say) {
   const route = ["queues", queue, operation], action = labels[operation], title = `${action} ${counted(n, "message")} of ${queue}`;
   const inOneRequest = operation === "copy" || operation === "remove" || selection.places; // another one would copy again, or make a second bin entry
 
-  /** @type {(where: string, say: Say, options?: {to?: string, force?: boolean}) => Promise<Outcome>} */
-  async function run(where, say, { to, force = false } = {}) {
+  /** @type {(where: string, say: Say, options?: {to?: string, query?: Record<string, any>}) => Promise<Outcome>} */
+  async function run(where, say, { to, query = {} } = {}) {
     if (selection.selector && term !== (await clusterStatus()).term) { // a new master flags all messages as redelivered
       throw new Error("The master has changed, so the selector may now match other messages. Nothing was done: check the list and try again.");
     }
-    const { done, cause, fate } = await inPortions(route, { selection: { ...selection, to }, n, portion: inOneRequest ? n : portion }, force, say);
+    const { done, cause, fate } = await inPortions(route, { selection: { ...selection, to }, n, portion: inOneRequest ? n : portion }, query, say);
     if (!done) throw new Error(`No message was ${pastTense[operation].toLowerCase()}: ${cause ?? "they have left the queue"}`);
     const complete = done === n, amount = complete ? counted(n, "message") : `${count(done)} of ${counted(n, "message")}`;
     return { title: `${pastTense[operation]} ${amount} ${where}`, text: complete ? "" : sentence(cause ?? "the others have left the queue"), complete, fate };
@@ -117,7 +109,7 @@ export async function bulk(queue, operation, choose, say) {
   if (operation === "remove") {
     const confirmed = await confirmRemoval(title, { method: "POST", path: route, body: selection, action, text });
     if (!confirmed) return null;
-    const outcome = await run(`from ${queue}`, say, { force: confirmed.query.force });
+    const outcome = await run(`from ${queue}`, say, { query: confirmed.query });
     const undo = confirmed.undo(outcome.fate);
     return { ...outcome, text: `${outcome.text} ${undo.text}`, link: undo.link };
   }

@@ -3,7 +3,7 @@
 import { el } from "./dom.js";
 
 /** The labels of the filters, by the names of their parameters. */
-export const filters = { correlationId: "Correlation ID", selector: "Selector, e.g. color = 'red'", text: "Body contains" };
+export const filters = { id: "Message ID", correlationId: "Correlation ID", selector: "Selector, e.g. color = 'red'", text: "Body contains" };
 
 /**
  * @param {Record<string, string>} labels by the name of the parameter

@@ -25,8 +25,11 @@ function valueOf({ name, type, value, validity, validationMessage }) {
  */
 export const valuesOf = (form) => Object.fromEntries(fieldsOf(form).map((field) => [field.name, valueOf(field)]));
 
+/** @param {HTMLElement} form */
+export const filledValuesOf = (form) => Object.fromEntries(Object.entries(valuesOf(form)).filter(([, value]) => value));
+
 /**
- * Runs an action with the values of a form. If the page or the API refuses one of them, it shows the error at that field, and returns null.
+ * Runs an action with the filled fields of a form. If the page or the API refuses one of them, it shows the error at that field, and returns null.
  * @template T
  * @param {HTMLElement} form
  * @param {(values: Record<string, string>) => T} use
@@ -34,7 +37,7 @@ export const valuesOf = (form) => Object.fromEntries(fieldsOf(form).map((field) 
  */
 export async function withValues(form, use) {
   try {
-    return await use(valuesOf(form));
+    return await use(filledValuesOf(form));
   } catch (/** @type {any} */ e) {
     if (!fieldsOf(form).some((field) => field.name === e.field)) throw e;
     showProblem(form, e)?.focus();

@@ -1,11 +1,11 @@
 // A list of messages with filters and pages, and the parts that all lists of messages share.
 
-import { el, to } from "./dom.js";
+import { allowed, el, to } from "./dom.js";
 import { get } from "./api.js";
 import { age, bytes, moment } from "./format.js";
 import { omissions } from "./download.js";
 import { filterInputs, filters } from "./filters.js";
-import { valuesOf, withValues } from "./form.js";
+import { filledValuesOf, withValues } from "./form.js";
 import { pager } from "./paging.js";
 import { clearProblem, showProblem } from "./problem.js";
 import { table } from "./table.js";
@@ -14,6 +14,13 @@ import { table } from "./table.js";
 /** @typedef {Record<string, any>} Message as the API returns it */
 
 const pageSize = 20;
+
+/**
+ * Returns the link to the consumed messages of a queue or subscription, if the user may read them.
+ * @param {string[]} path
+ * @param {string} [client]
+ */
+export const consumedLink = (path, client) => (allowed("operator") ? el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages") : null);
 
 /** @param {Message} m */
 const preview = ({ body }) => (body.text ?? (body.map || body.list ? JSON.stringify(body.map ?? body.list) : body.kind)).slice(0, 120);
@@ -57,11 +64,11 @@ export function messageList(path, query, { route, columns, fields = filters, emp
   const results = el("div", {}, actions, rows.root, el("p", { class: "pages" }, pages.root, " ", damage));
   const root = el("div", { class: "messages" }, form, results);
   const look = () => root.dispatchEvent(new Event("now", { bubbles: true }));
-  let values = valuesOf(form);
+  let values = filledValuesOf(form);
   form.addEventListener("input", (e) => /** @type {HTMLInputElement} */ (e.target).value || filter()); // the field's own button clears it without a change event
 
   function filter() {
-    const entered = valuesOf(form);
+    const entered = filledValuesOf(form);
     if (JSON.stringify(entered) === JSON.stringify(values)) return;
     values = entered;
     history.replaceState(null, "", to(path, values));

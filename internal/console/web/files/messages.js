@@ -5,7 +5,7 @@ import { count } from "./format.js";
 import { act } from "./act.js";
 import { bulk, labels, matching } from "./bulk.js";
 import { download } from "./download.js";
-import { contentColumns, messageList, sentColumn, stateColumn } from "./message_list.js";
+import { consumedLink, contentColumns, messageList, sentColumn, stateColumn } from "./message_list.js";
 
 /**
  * @param {string[]} path of the queue
@@ -25,7 +25,7 @@ export function messages(path, query) {
   const { ticked } = list.rows;
   const root = el("div", {},
     el("div", { class: "bar titled" }, el("h2", {}, "Messages"),
-      el("a", { href: to(["scheduled"], { destination: `queue://${name}` }) }, "Scheduled messages"), el("a", { href: to([...path, "consumed"]) }, "Consumed messages"),
+      el("a", { href: to(["scheduled"], { destination: `queue://${name}` }) }, "Scheduled messages"), consumedLink(path),
       button("Download", () => act(root, (say) => list.withFilters((filters) => download(name, route, filters, say))), { title: "Save all matching messages as JSON lines" })),
     list.root);
 

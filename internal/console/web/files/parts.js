@@ -78,8 +78,9 @@ export function orMissing({ root, refresh }, text) {
 /**
  * Replaces a view that the user's role does not allow. It sends no request, because each refusal would be audited.
  * @param {string} title
+ * @param {string} role
  * @returns {View}
  */
-export function adminsOnly(title) {
-  return { root: el("section", {}, el("h1", {}, title), el("p", { class: "empty card" }, "This page requires the role admin.")), refresh: async () => {} };
+export function requiresRole(title, role) {
+  return { root: el("section", {}, el("h1", {}, title), el("p", { class: "empty card" }, `This page requires the role ${role}.`)), refresh: async () => {} };
 }

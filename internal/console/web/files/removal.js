@@ -40,12 +40,12 @@ export async function confirmRemoval(title, { method, path, query = {}, body, ac
   const first = await preview().catch((e) => {
     if (e.status !== 507) throw e;
     refusal = "The bin cannot keep them.";
-    query = { ...query, force: true };
+    query = { ...query, force: true, keepHistory: path[0] !== "scheduled" || undefined }; // a full bin is no reason to erase consumed messages
     return preview();
   });
   if (first.loss) refusal = sentence(first.loss);
   const fate = first.expected.done ? `${undoText(first.permanent, restorer)} ${first.permanent ? refusal : ""}` : "";
-  text = `This removes ${counted(first.expected.done, "message")}. ${fate} ${text}`;
+  text = `This removes ${counted(first.expected.done, "message")}. ${fate} ${query.keepHistory ? "The consumed messages stay in the history." : ""} ${text}`;
   if (!await ask(title, { text, action: first.permanent ? `${action} permanently` : action, danger: true })) return null;
 
   const binKeepsOrRefuses = !query.force && !first.permanent && first.expected.done;

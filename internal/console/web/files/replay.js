@@ -5,7 +5,7 @@ import { ask as call, get, remove } from "./api.js";
 import { count, localTimes, moment } from "./format.js";
 import { ask } from "./dialog.js";
 import { act } from "./act.js";
-import { describeFilters, filters } from "./filters.js";
+import { describeFilters } from "./filters.js";
 import { Invalid } from "./problem.js";
 
 /** @typedef {{queue?: string, client?: string, subscription?: string}} Source */
@@ -35,7 +35,17 @@ async function throughFailover(path, body) {
 const periodOf = (r) => `consumed from ${moment(r.from)} until ${moment(r.until)}`;
 
 /** @param {Replay} r */
-const omissionsOf = (r) => [...(r.gaps ?? []).map(localTimes), ...(r.unrouted ? [`No routing rule of ${r.target} selects ${count(r.unrouted)} of the messages.`] : [])];
+const filtersOf = ({ messageId, correlationId, selector, text }) => ({ id: messageId, correlationId, selector, text });
+
+/** @param {Replay} r a replay that is done no longer knows its filters */
+const describe = (r) => `The messages of ${r.source} were ${periodOf(r)}. ${r.done ? "" : describeFilters(filtersOf(r))}${r.newIds ? " The copies get new IDs." : ""}`;
+
+/** @type {(a: Replay, b: Replay) => boolean} */
+const mayOverlap = (a, b) => a.source === b.source && a.target === b.target && (a.done || JSON.stringify(filtersOf(a)) === JSON.stringify(filtersOf(b)));
+
+/** @param {Replay} r */
+const omissionsOf = (r) => [...(r.gaps ?? []).map(localTimes), ...r.omissions ?? [],
+  ...(r.unrouted ? [`No routing rule of ${r.target} selects ${count(r.unrouted)} of the messages.`] : [])];
 
 /**
  * Asks for the target, counts the messages, and asks for confirmation.
@@ -44,20 +54,20 @@ const omissionsOf = (r) => [...(r.gaps ?? []).map(localTimes), ...(r.unrouted ? 
  */
 async function confirm(selection) {
   const own = selection.queue ? "this queue" : "only this subscription";
-  const fields = [{ name: "to", label: `Another queue or topic://NAME (leave empty for ${own})` }];
-  const counted = await ask("Replay the matching messages", { fields, action: "Count", submit: async ({ to }, { say }) => {
+  const [keep, renew] = ["Keep the original IDs", "Assign new IDs, for consumers that drop duplicates"];
+  const fields = [{ name: "to", label: `Another queue or topic://NAME (leave empty for ${own})` }, { name: "ids", label: "Message IDs of the copies", options: [keep, renew] }];
+  const counted = await ask("Replay the matching messages", { fields, action: "Count", submit: async ({ to, ids }, { say }) => {
     say("Counting …");
-    const request = { ...selection, to: to.trim() || undefined };
+    const request = { ...selection, to: to.trim() || undefined, newIds: ids === renew || undefined };
     return { request, r: await throughFailover(["preview", "replays"], { ...request, unfinished: "restart" }) };
   } });
   if (!counted) return null;
   const { request, r } = counted;
   if (!r.total) throw new Error(["No consumed messages match.", ...omissionsOf(r)].join(" "));
-  const unfinished = (await get(["replays"])).some((/** @type {Replay} */ o) => ["source", "target", ...Object.keys(filters)].every((key) => o[key] === r[key]));
+  const unfinished = (await get(["replays"])).some((/** @type {Replay} */ o) => mayOverlap(o, r));
   if (unfinished) throw new Error("A replay with the same filters and target is unfinished. Continue or abandon it first.");
   const text = [
-    `The messages of ${r.source} were ${periodOf(r)}.`,
-    describeFilters(request),
+    describe(r),
     r.repeats && `${count(r.repeats)} copies from earlier replays are left out, because the period has their originals.`,
     r.creates && `${r.creates} does not exist, so the replay creates it.`,
     ...omissionsOf(r),
@@ -88,28 +98,31 @@ export function replaySection(source) {
 
   /** @param {Replay} r */
   function card(r) {
-    const filtered = Object.fromEntries(Object.keys(filters).map((name) => [name, r[name]]));
     const abandon = () => ask("Abandon the replay?", {
-      text: `It sends the messages of ${r.source} that were ${periodOf(r)} to ${r.target}. ${describeFilters(r)} ` +
-        "The messages that it has sent stay in their target. A new replay would send them again.",
-      action: "Abandon", danger: true,
+      text: `${describe(r)} The copies that it has sent stay in ${r.target}. A new replay would send them again.`, action: "Abandon", danger: true,
       submit: () => remove(["replays", r.id]).then(() => `Abandoned the replay to ${r.target}`),
     });
     return el("div", { class: "card" },
-      el("p", {}, `Replay to ${r.target} of the messages ${periodOf(r)} `, el("small", {}, describeFilters(r))),
+      el("p", {}, `Replay to ${r.target} `, el("small", {}, describe(r))),
       el("progress"),
       el("div", { class: "bar" }, el("output"),
         button("Stop", () => void running.delete(r.id)),
-        button("Continue", () => act(root, () => run({ ...source, ...filtered, to: r.to, unfinished: "resume" })), { role: "operator" }),
+        button("Continue", () => act(root, () => resume(r.id)), { role: "operator" }),
         button("Abandon …", () => act(root, abandon), { role: "operator", danger: true })));
   }
 
+  /** @param {string} id of a replay, which is only reported and ended if it is done */
+  async function resume(id) {
+    const r = (await get(["replays"])).find((/** @type {Replay} */ o) => o.id === id);
+    if (!r) return "The replay has ended already";
+    return run(r.done ? r : await throughFailover(["replays"], { ...source, ...filtersOf(r), to: r.to, newIds: r.newIds, unfinished: "resume" }));
+  }
+
   /**
-   * Begins or resumes a replay, and returns its result.
-   * @param {Record<string, any>} request
+   * Advances a replay that has begun, and returns its result.
+   * @param {Replay} r
    */
-  async function run(request) {
-    let r = await throughFailover(["replays"], request);
+  async function run(r) {
     running.add(r.id);
     try {
       while (!r.done && running.has(r.id)) {
@@ -132,7 +145,7 @@ export function replaySection(source) {
   async function begin(values) {
     if (!values.from) throw new Invalid("from", "A replay needs the beginning of its period");
     const request = await confirm({ ...source, ...values });
-    return request && run(request);
+    return request && run(await throughFailover(["replays"], request));
   }
 
   async function refresh() {

@@ -4,7 +4,7 @@ import { allowed, button, el, to } from "../dom.js";
 import { get } from "../api.js";
 import { count, moment } from "../format.js";
 import { table } from "../table.js";
-import { adminsOnly, choice, hint, searchField, status, twoLines, update } from "../parts.js";
+import { requiresRole, choice, hint, searchField, status, twoLines, update } from "../parts.js";
 
 /** @typedef {{time: string, node: string, result?: string, user: string, source: string, what: string, protocol?: string, on?: string, error?: string, lost?: number}} Entry */
 
@@ -23,7 +23,7 @@ function result(r) {
  * @returns {import("../parts.js").View}
  */
 export default function audit(path, query) {
-  if (!allowed("admin")) return adminsOnly("Audit log");
+  if (!allowed("admin")) return requiresRole("Audit log", "admin");
   let filter = { search: query.search ?? "", user: query.user ?? "", kind: query.kind ?? "", on: query.on ?? "" };
   let starts = [""]; // the position of each page so far; every change creates a new array
   let next = "";

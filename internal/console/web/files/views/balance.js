@@ -6,6 +6,7 @@ import { age, count } from "../format.js";
 import { act } from "../act.js";
 import { download } from "../download.js";
 import { balanceSection } from "../balance.js";
+import { consumedLink } from "../message_list.js";
 import { orMissing, tile, update } from "../parts.js";
 import { policySection } from "../policy.js";
 import { messageSearch } from "./search.js";
@@ -42,7 +43,7 @@ export function subscription(path, query) {
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), " / ", client ? `${name} (client ${client})` : name),
       deleteButton(() => root, { client, name }, to(["subscriptions"]))),
     tiles,
-    el("div", { class: "bar titled" }, el("h2", {}, "Messages"), el("a", { href: to([...path, "consumed"], { client }) }, "Consumed messages"), button("Download", save)),
+    el("div", { class: "bar titled" }, el("h2", {}, "Messages"), consumedLink(path, client), button("Download", save)),
     messages.root, balance.root);
 
   async function refresh() {

@@ -5,7 +5,7 @@ import { get } from "../api.js";
 import { bytes, count } from "../format.js";
 import { nodeChoice } from "../nodes.js";
 import { table } from "../table.js";
-import { adminsOnly, choice, hint, searchField, status, tile, twoLines, update } from "../parts.js";
+import { requiresRole, choice, hint, searchField, status, tile, twoLines, update } from "../parts.js";
 
 /** @typedef {{at?: string, setting: string, verdict: string, warning?: boolean, reason?: string}} Finding */
 /** @typedef {{name: string, value?: string, default: string, from?: string, note?: string, loweredToBytes?: number}} Setting */
@@ -28,7 +28,7 @@ function valueInEffect(s) {
  * @returns {import("../parts.js").View}
  */
 export default function configuration(path, query) {
-  if (!allowed("admin")) return adminsOnly("Configuration");
+  if (!allowed("admin")) return requiresRole("Configuration", "admin");
   const state = { search: query.search ?? "", show: query.show ?? "" };
   /** @type {Configuration | undefined} */
   let loaded;

@@ -1,12 +1,12 @@
 // The consumed messages of a queue or a durable subscription.
 
-import { button, el, to } from "../dom.js";
+import { allowed, button, el, to } from "../dom.js";
 import { moment } from "../format.js";
 import { act } from "../act.js";
 import { download } from "../download.js";
 import { filterInputs, filters } from "../filters.js";
 import { contentColumns } from "../message_list.js";
-import { hint } from "../parts.js";
+import { hint, requiresRole } from "../parts.js";
 import { replaySection } from "../replay.js";
 import message from "./message.js";
 import { pagedSearch } from "./search.js";
@@ -19,6 +19,7 @@ const defaultPeriod = 3600 * 1000; // milliseconds
  * @returns {import("../parts.js").View}
  */
 export default function consumed(path, query) {
+  if (!allowed("operator")) return requiresRole("Consumed messages", "operator");
   if (path.length > 3) return message(path, query);
   const [kind, name] = path, client = query.client ?? "", inQueue = kind === "queues";
   const route = inQueue ? [kind, name, "consumed"] : ["subscription", "consumed"], fixed = inQueue ? {} : { client, name };
@@ -27,7 +28,7 @@ export default function consumed(path, query) {
   const list = pagedSearch(path, {
     route, fixed,
     fields: [time("from", "From", query.from ?? new Date(Date.now() - defaultPeriod).toISOString()), time("until", "until", query.until),
-      ...filterInputs({ correlationId: filters.correlationId, selector: filters.selector }, query)],
+      ...filterInputs(filters, query)],
     columns: [
       { label: "Consumed", nowrap: true, value: (m) => moment(m.consumed) },
       ...contentColumns((m) => to([kind, m.queue ?? name, "consumed", m.consumed], { client, id: m.id })),

@@ -2,7 +2,9 @@
 
 import { button, el, to } from "../dom.js";
 import { get } from "../api.js";
+import { act } from "../act.js";
 import { omissions } from "../download.js";
+import { erase } from "../erase.js";
 import { filterInputs, filters } from "../filters.js";
 import { withValues } from "../form.js";
 import { matchesSection } from "../matches.js";
@@ -12,7 +14,7 @@ import { table } from "../table.js";
 
 const pageSize = 50;
 
-/** @typedef {import("../parts.js").View & {search: () => void, withFilters: import("../form.js").WithValues}} Search withFilters passes the filled fields */
+/** @typedef {import("../parts.js").View & {search: () => void, withFilters: import("../form.js").WithValues}} Search */
 
 /** @typedef {import("../table.js").Column} Column */
 /** @typedef {ReturnType<typeof matchesSection>} Totals */
@@ -33,8 +35,6 @@ export function pagedSearch(path, { route, fixed, fields, columns, totals }) {
   const look = () => root.dispatchEvent(new Event("now", { bubbles: true }));
   /** @param {Record<string, string>} values */
   const runOf = (values) => ({ values, items: /** @type {any[]} */ ([]), missing: new Set(), after: "", wanted: pageSize, done: false });
-  /** @param {Record<string, string>} values */
-  const filled = (values) => Object.fromEntries(Object.entries(values).filter(([, value]) => value));
   let run = { ...runOf({}), done: true };
   withValues(form, start);
 
@@ -44,7 +44,7 @@ export function pagedSearch(path, { route, fixed, fields, columns, totals }) {
     progress.textContent = missing.textContent = "";
     t.clear();
     clearProblem(form);
-    run = runOf(filled(entered));
+    run = runOf(entered);
     totals?.count(run.values);
   }
 
@@ -59,7 +59,7 @@ export function pagedSearch(path, { route, fixed, fields, columns, totals }) {
 
   /** @type {import("../form.js").WithValues} */
   const withFilters = (use) => withValues(form, (entered) => {
-    const listIsOutdated = JSON.stringify(filled(entered)) !== JSON.stringify(run.values) || form.querySelector(".problem");
+    const listIsOutdated = JSON.stringify(entered) !== JSON.stringify(run.values) || form.querySelector(".problem");
     if (listIsOutdated) restart(entered);
     return use(run.values);
   });
@@ -112,5 +112,12 @@ export default function search(path, query) {
     route: ["messages"], fields: { queues: "Queues, e.g. orders.>" }, link: (m) => to(["queues", m.queue, m.place]),
     columns: [{ label: "Queue", value: (m) => m.queue }], totals: matchesSection(() => list),
   });
-  return { root: el("section", {}, el("h1", {}, "Search pending messages"), list.root), refresh: list.refresh };
+  const eraseMatches = () => act(list.root, (say) => list.withFilters(async (values) => {
+    const result = await erase(values, say);
+    if (result) list.search();
+    return result;
+  }));
+  const bar = el("div", { class: "bar" }, el("h1", {}, "Search pending messages"),
+    button("Erase …", eraseMatches, { role: "admin", danger: true, title: "Destroy the matching messages everywhere, also in the bin and the history" }));
+  return { root: el("section", {}, bar, list.root), refresh: list.refresh };
 }
