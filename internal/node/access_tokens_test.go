@@ -29,6 +29,7 @@ const tokenFile = `<broker brokerName="tokens" dataDirectory="%[1]s" populateJMS
     <authorizationPlugin><map><authorizationMap><authorizationEntries>
       <authorizationEntry queue=">" read="staff" write="staff" admin="staff"/>
       <authorizationEntry topic=">" read="staff" write="staff" admin="staff"/>
+      <authorizationEntry queue="Quorate.Bridge" write="staff"/>
     </authorizationEntries></authorizationMap></map></authorizationPlugin>
   </plugins>
   <transportConnectors>
