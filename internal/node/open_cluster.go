@@ -60,7 +60,7 @@ func addUnpinned(s *console.Status, st *replica.Status) {
 var tokenlessPaths = strings.Fields(`
 	/api/v1/destinations /api/v1/queues /api/v1/topics /api/v1/subscriptions /api/v1/subscription /api/v1/messages
 	/api/v1/consumers /api/v1/connections /api/v1/scheduled /api/v1/bin /api/v1/transactions /api/v1/preview
-	/api/v1/trace /api/v1/reasons /api/v1/cluster/history /api/v1/copies /api/v1/log /api/v1/replays`)
+	/api/v1/trace /api/v1/reasons /api/v1/cluster/history /api/v1/copies /api/v1/log /api/v1/replays /api/v1/erasures`)
 
 // tokenless restricts the handler for the requests of other nodes. self is this node's name.
 func tokenless(self func() string, h http.Handler) http.Handler {
