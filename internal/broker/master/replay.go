@@ -36,6 +36,8 @@ type Replay struct {
 
 	Resumed bool `json:"-"` // BeginReplay has found the replay unfinished
 	Waiting bool `json:"-"` // flow control has let no message of this step pass
+
+	newNumbers string // the replayNumbers that changeReplays is to log
 }
 
 // A ReplayRequest selects the messages of a replay and their target. See history.Query for its first fields.
@@ -54,7 +56,7 @@ type ReplayRequest struct {
 // ReplayProgress is the part of a Replay that its steps change.
 type ReplayProgress struct {
 	After    history.Cursor
-	Number   uint64 // the sequence number that After has in duplicate detection
+	Number   uint64 // the sequence number of After in duplicate detection, until the replay has replayNumbers
 	Sent     int
 	Unrouted int // messages that no routing rule of the target has selected
 	Refused  refusalCounts

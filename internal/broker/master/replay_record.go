@@ -96,10 +96,11 @@ func (ms *master) changeReplays(ctx context.Context, change func(*replayList) er
 		return err
 	}
 	defer release()
-	all, err := ms.loadReplays()
+	before, err := storedReplays(ms.cfg.Store)
 	if err != nil {
 		return err
 	}
+	all := slices.DeleteFunc(slices.Clone(before), ms.hasExpired)
 	if err := change(&all); err != nil {
 		return err
 	}
@@ -111,6 +112,7 @@ func (ms *master) changeReplays(ctx context.Context, change func(*replayList) er
 	}
 	var b store.Batch
 	b.SetRecord(replaysRecord, string(text))
+	setNumbers(&b, ms.cfg.Store, before, all)
 	_, err = ms.proposeAndWait(ms.ctx, replayOp, &b, nil)
 	return err
 }

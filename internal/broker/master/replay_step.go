@@ -24,8 +24,8 @@ const (
 	propReplayOriginal = "QuorateReplayOriginalId" // the JMSMessageID of the original, if the copy has a new one
 )
 
-// ContinueReplay sends the next page of a replay, and records the progress. It is safe to repeat: the messages are numbered
-// by their place in the history, and duplicate detection remembers more numbers than a page has.
+// ContinueReplay sends the next page of a replay, and records the progress. It is safe to repeat: each message keeps
+// its number (see replayNumbers), and duplicate detection remembers more numbers than a page has.
 func (s *Scope) ContinueReplay(ctx context.Context, id string) (Replay, error) {
 	ms, _, err := s.findReplay(id)
 	if err != nil {
@@ -77,12 +77,14 @@ func (s *Scope) replayPage(ctx context.Context, ms *master, r *Replay) (err erro
 		}
 		r.noteGap(page.Gap)
 	}
+	numbers, err := ms.numberPage(ctx, r, &page)
+	if err != nil {
+		return err
+	}
 	if len(page.Messages) > 0 {
-		if complete, err := s.sendReplayed(ctx, ms, r, page.Messages); !complete {
+		if complete, err := s.sendReplayed(ctx, ms, r, page.Messages, numbers); !complete {
 			return err
 		}
-	} else if page.Gap != nil && !page.Gap.Hidden {
-		r.Number += history.MaxPage // an interrupted step may have used numbers for messages that are now missing
 	}
 	r.After, r.Done = page.Next, page.Done
 	missing := r.Total + r.Expected.sum() - r.Sent - r.Unrouted - r.Refused.sum()
@@ -93,19 +95,19 @@ func (s *Scope) replayPage(ctx context.Context, ms *master, r *Replay) (err erro
 }
 
 // sendReplayed sends the copies of a page, and reports whether it has reached the end. Flow control can stop it without an error.
-func (s *Scope) sendReplayed(ctx context.Context, ms *master, r *Replay, page []history.Consumed) (complete bool, err error) {
+func (s *Scope) sendReplayed(ctx context.Context, ms *master, r *Replay, page []history.Consumed, numbers []uint64) (complete bool, err error) {
 	copies, err := ms.replayCopies(r, page)
 	if err != nil {
 		return false, err
 	}
-	producer, sends := "replay "+r.ID, make([]outgoing, 0, len(page))
+	producer, sends := replayProducer(r.ID), make([]outgoing, 0, len(page))
 	for i := range copies {
 		if c := &copies[i]; c.msg != nil {
 			only, err := s.recipientOf(ctx, ms, r, c)
 			if err != nil {
 				return false, err
 			}
-			sends = append(sends, outgoing{msg: c.msg, only: only, kind: copiedSend, producer: broker.Producer{Name: producer, Sequence: r.Number + uint64(i) + 1}})
+			sends = append(sends, outgoing{msg: c.msg, only: only, kind: copiedSend, producer: broker.Producer{Name: producer, Sequence: numbers[i]}})
 		}
 	}
 	sent, interrupted, err := s.sendPatiently(ctx, ms, sends)
@@ -113,7 +115,7 @@ func (s *Scope) sendReplayed(ctx context.Context, ms *master, r *Replay, page []
 	if err != nil {
 		passed = 0
 		if routed := slices.DeleteFunc(sends, func(o outgoing) bool { return o.msg == nil }); sent > 0 {
-			passed = int(routed[sent-1].producer.Sequence - r.Number)
+			passed = slices.Index(numbers, routed[sent-1].producer.Sequence) + 1
 		}
 	}
 	r.advance(page[:passed], copies[:passed], sent)
@@ -123,6 +125,8 @@ func (s *Scope) sendReplayed(ctx context.Context, ms *master, r *Replay, page []
 	}
 	return err == nil, err
 }
+
+func replayProducer(id string) string { return "replay " + id }
 
 // sendPatiently returns the number of confirmed sends before the first failure, and whether that failure is the end of replayPatience.
 func (s *Scope) sendPatiently(ctx context.Context, ms *master, sends []outgoing) (sent int, interrupted bool, err error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/storage/history"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 func (r *rig) operator() *Scope { return &Scope{b: r.b} }
@@ -152,6 +153,73 @@ func TestInterruptedReplaySendsNothingTwice(t *testing.T) {
 	a.consumes(t, 1, n)
 	r.replay(request, n)
 	a.consumes(t, 1, n)
+}
+
+// A step has sent its page, but has not logged its progress. Then the page loses a message.
+func TestErasureShiftsNoNumberOfAReplay(t *testing.T) {
+	for name, want := range map[string][]string{"recorded": {"1", "2", "3"}, "release 0.5": {"1", "1", "2", "3"}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, "", func(t *testing.T) {
+				r, to := newRig(t, nil), queueNamed("again")
+				r.consume("q", "alice", "1")
+				r.quiet() // the later acknowledgements get another entry
+				r.consume("q", "2", "3")
+				p := r.beginReplay(ReplayRequest{Queue: "q", To: to})
+				page, err := r.b.History(t.Context(), history.Query{Queue: "q"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				lost := p
+				lost.After.Through = page.Messages[1].Cursor.Entry
+				if err := r.operator().replayPage(t.Context(), r.b.current(), &lost); err != nil || lost.Sent != 2 {
+					t.Fatalf("got %+v and %v", lost, err)
+				}
+				if name != "recorded" {
+					var b store.Batch
+					b.SetRecord(numbersRecord(p.ID), "")
+					if _, err := r.b.current().proposeAndWait(t.Context(), replayOp, &b, nil); err != nil {
+						t.Fatal(err)
+					}
+				}
+				r.erased(r.operator(), anywhere(">", Filter{Text: "alice"}), false)
+				r.failover()
+				if p = r.continueReplay(p); !p.Done || p.Sent != 3 || r.b.Record(numbersRecord(p.ID)) != "" {
+					t.Errorf("got %+v and the numbers %q", p, r.b.Record(numbersRecord(p.ID)))
+				}
+				a := r.connect("a")
+				a.subscribe(broker.Spec{Destination: to})
+				a.expect(want...)
+				a.nothing(r)
+			})
+		})
+	}
+}
+
+func TestMessageKeepsItsNumberInAReplay(t *testing.T) {
+	var n replayNumbers
+	for _, step := range []struct {
+		after uint32
+		page  []uint32
+		want  []uint64
+		added bool
+	}{
+		{0, []uint32{1, 3, 4}, []uint64{1, 2, 3}, true},
+		{0, []uint32{3, 4}, []uint64{2, 3}, false},
+		{0, []uint32{1, 2, 4, 5}, []uint64{1, 4, 3, 5}, true}, // a gap has closed
+		{2, []uint32{3, 5, 6}, []uint64{2, 5, 6}, true},
+		{6, []uint32{7}, []uint64{7}, true},
+	} {
+		page := make([]history.Consumed, len(step.page))
+		for i := range page {
+			page[i].Cursor.N = step.page[i]
+		}
+		if got, added := n.assign(history.Cursor{N: step.after}, page); !slices.Equal(got, step.want) || added != step.added {
+			t.Errorf("%+v: got %v and %t", step, got, added)
+		}
+	}
+	if len(n.Exits) != 1 {
+		t.Errorf("the record keeps %v", n.Exits)
+	}
 }
 
 func TestReplayOfEarlierReplays(t *testing.T) {
