@@ -25,6 +25,7 @@ type agenda struct {
 	Last     wal.Index // the last erasure that this history knows
 	Due      wal.Index // the files must be pruned as soon as the log has dropped this entry; 0 if nothing is urgent
 	Floor    wal.Index // the index files that begin up to this entry may lack an erasure, and are given up
+	Missed   wal.Index // the last erasure that a snapshot has skipped, until the files are pruned; else 0
 	Waste    []Range   // entries with bytes that no record locates
 	Pruned   int64     // the time of the last regular pruning
 	Since    int64     // if not 0, the history was off until then, and must not record earlier events of the log
@@ -99,20 +100,40 @@ func (h *History) openAgenda(applied wal.Index) (since int64) {
 	if a.Since = min(a.Since, h.now()); len(h.mu.files) > 0 { // the store's state includes all that was left out
 		a.Since = 0
 	}
-	a.skip(applied, h.store.LastErasure())
 	h.agenda.agenda, h.agenda.changed = a, true
+	h.skipErasures(applied, h.store.LastErasure())
 	if turnedOn {
 		h.warn(h.saveAgenda())
 	}
 	return a.Since
 }
 
-// skip gives up the history up to an entry, if it has missed an erasure.
-func (a *agenda) skip(index, lastErasure wal.Index) {
-	if a.Last < lastErasure {
-		a.Floor = index
-		a.urge(lastErasure)
+// skipErasures takes the erasures that the history has missed up to an entry from the store. If the store has forgotten
+// one of them, it gives up the history up to that entry.
+func (h *History) skipErasures(index, lastErasure wal.Index) {
+	if a := h.currentAgenda(); a.Last < lastErasure {
+		missed := map[*store.Erasure]wal.Index{}
+		complete := h.store.ErasuresSince(a.Last, func(entry wal.Index, e *store.Erasure) { missed[e] = entry })
+		h.changeAgenda(func(a *agenda) {
+			for e, entry := range missed {
+				a.Erasures.add(entry, e)
+			}
+			if !complete {
+				a.Floor = index
+			}
+			a.Missed, a.Waste = lastErasure, append(a.Waste, Range{firstEntry, index}) // a transaction may have ended unseen
+			a.urge(lastErasure)
+		})
+		if !complete && h.hasFiles() {
+			h.o.Logger.Warn("This node has missed too many erasures, so it gives up its earlier message history", "entry", index)
+		}
 	}
+}
+
+func (h *History) hasFiles() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.mu.files) > 0
 }
 
 // urge notes an erasure.
@@ -128,6 +149,9 @@ func (a *agenda) finish(limit wal.Index) {
 		if a.Due = a.Last; a.Last < limit {
 			a.Due = 0
 		}
+	}
+	if a.Missed < limit {
+		a.Missed = 0
 	}
 	a.Erasures = a.Erasures.from(limit)
 	a.dropWaste(limit)

@@ -125,6 +125,7 @@ func (h *History) prune(ctx context.Context, a *agenda, limit, inLog wal.Index) 
 	p := &pruner{reader: h.newReader(), limit: limit, uploads: map[piece]bool{}, touched: map[wal.Index]bool{}}
 	defer p.close()
 	p.fates = newFates(p.reader, min(a.Pruned-(h.o.Retention+h.step()).Milliseconds(), p.expiredBefore))
+	p.missed = a.Missed != 0
 	p.listSegments(inLog)
 	for _, s := range a.Waste {
 		p.soil(s)

@@ -62,6 +62,7 @@ type fates struct {
 	r          *reader
 	cutoff     int64 // what has left earlier has expired
 	incomplete bool  // the history lacks later entries
+	missed     bool  // those entries may have erased a job or a bin entry
 
 	exits      [fateCount]copySet
 	unconsumed copySet                   // the copies whose exit is no acknowledgement
@@ -173,6 +174,9 @@ func (f *fates) ofArrival(ctx context.Context, e *record) (fate, error) {
 	} else if f.incomplete {
 		result = discarded
 	}
+	if f.mayHaveMissedErasure() {
+		result = max(result, discarded)
+	}
 	if result == kept {
 		return kept, nil
 	}
@@ -193,6 +197,8 @@ func (f *fates) ofStation(e *record, own fate) fate {
 	return own
 }
 
+func (f *fates) mayHaveMissedErasure() bool { return f.incomplete && f.missed }
+
 func (f *fates) hasEnded(e *record) bool { return f.ended.has(e) || f.ended.isFull() }
 
 // ofJob decides by the last event of a job. No event says that a job has fired for the last time.
@@ -207,7 +213,7 @@ func (f *fates) ofJob(e *record) (fate, error) {
 		return kept, nil
 	}
 	// The messages of a repeated job have ids of their own, so any ended message may be from this job.
-	if unlinked := e.kind == store.Scheduled && !f.continued.has(e); unlinked && len(f.ended) > 0 {
+	if unlinked := e.kind == store.Scheduled && !f.continued.has(e); unlinked && (len(f.ended) > 0 || f.mayHaveMissedErasure()) {
 		result = discarded
 	}
 	if result = f.ofStation(e, result); result != kept {

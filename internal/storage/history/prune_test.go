@@ -479,7 +479,76 @@ func TestHistoryThatCannotBePrunedIsGivenUp(t *testing.T) {
 	}
 }
 
-func TestMissedErasureCostsTheEarlierHistory(t *testing.T) {
+// The node is down for the last step of each ending, or for all of them.
+func TestMissedErasureCostsNoOtherMessage(t *testing.T) {
+	type steps struct{ before, missed func(*cluster, store.QueueID) }
+	nothing := func(*cluster, store.QueueID) {}
+	consume := func(c *cluster, to store.QueueID) { c.remove(to, 1, c.note(c.consumer, store.ReasonConsumed)) }
+	var bin store.QueueID
+	all := map[string]steps{
+		"earlier copy": {consume, func(c *cluster, to store.QueueID) { c.erase(copies(to, 1)) }},
+		"earlier past": {consume, func(c *cluster, _ store.QueueID) { c.erase(wholePast("to")) }},
+		"earlier purge": {func(c *cluster, to store.QueueID) {
+			bin = c.noted(c.note(nil, otherReason), func(b *store.Batch) { b.Bin(to, store.HowPurged, "", 1) })[0].Bin
+		}, func(c *cluster, _ store.QueueID) { c.noted(c.erasing(), func(b *store.Batch) { b.DeleteQueue(bin) }) }},
+	}
+	for name, erase := range endings {
+		all[name] = steps{nothing, erase}
+	}
+	for route, send := range routes {
+		for ending, erase := range all {
+			t.Run(route+"/"+ending, func(t *testing.T) {
+				c := newCluster(t, 2)
+				via, to := c.create("via"), c.create("to")
+				c.pass(2)
+				send(c, via, to)
+				erase.before(c, to)
+				c.missErasure(func() { erase.missed(c, to) })
+			})
+		}
+	}
+	t.Run("job", func(t *testing.T) {
+		c := newCluster(t, 2)
+		c.pass(2)
+		job := c.schedule(secretBody(100))
+		c.missErasure(func() { c.noted(c.erasing(), func(b *store.Batch) { b.Unschedule(job) }) })
+	})
+	t.Run("transaction", func(t *testing.T) {
+		c := newCluster(t, 2)
+		to, x := c.create("to"), store.Xid{Global: "x"}
+		c.pass(2)
+		c.do(func(b *store.Batch) {
+			b.Prepare(x, 1)
+			b.Enqueue(secretTo(100, to))
+		})
+		c.apart()
+		c.missErasure(func() {
+			c.do(func(b *store.Batch) { b.CommitBranch(x, false, 1) })
+			c.remove(to, 1, c.erasing())
+		})
+	})
+}
+
+// missErasure lets the second node skip the erasure of the secret message, and checks that it keeps the other messages.
+func (c *cluster) missErasure(erase func()) {
+	n := c.nodes[1]
+	c.apart()
+	want := fmt.Sprint("1-", c.acknowledged, " gap")
+	n.down = true
+	erase()
+	n.catchUp()
+	c.nodes[0].down = true
+	for range 2 {
+		n.want(Query{Queue: "to"}, "gap")
+		n.wantSteps(secretID, "gap")
+		n.want(Query{}, want)
+		c.prune()
+	}
+	n.wantSecret(false)
+	n.wantSteps(Search{IDs: []string{"ID:2"}}, "enqueued sender, left consumer, gap")
+}
+
+func TestForgottenErasureCostsTheEarlierHistory(t *testing.T) {
 	for name, miss := range map[string]func(n *node, erase func()){
 		"snapshot": func(n *node, erase func()) {
 			n.down = true
@@ -506,7 +575,10 @@ func TestMissedErasureCostsTheEarlierHistory(t *testing.T) {
 			c.post(secretTo(100, to))
 			c.remove(to, 1, c.note(c.consumer, store.ReasonConsumed))
 			c.apart()
-			miss(n, func() { c.erase(copies(to, 1)) })
+			miss(n, func() {
+				c.erase(copies(to, 1))
+				c.erase(store.Erasure{Copies: make([]store.Copy, store.MaxRecord/2)})
+			})
 			c.apart()
 			n.want(Query{Queue: "to", From: start}, "")
 			n.wantSteps(secretID, "")

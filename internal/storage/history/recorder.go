@@ -277,7 +277,7 @@ func (r *recorder) Settle(index wal.Index) {
 
 // Skip forgets the actors, whose numbers may belong to another term now.
 func (r *recorder) Skip(index, lastErasure wal.Index) {
-	r.h.changeAgenda(func(a *agenda) { a.skip(index, lastErasure) })
+	r.h.skipErasures(index, lastErasure)
 	r.Waste(r.open.last) // the replaced log may have had further entries
 	r.at = r.h.now()
 	clear(r.actors)

@@ -122,6 +122,9 @@ func (h *History) searchLocal(ctx context.Context, q *Search, through wal.Index)
 	s := &searcher{reader: h.newReader(), q: q, ids: [2]map[string]bool{{}, {}}, pending: map[store.QueueID]map[store.Seq]*followed{}, erased: map[string]wal.Index{}}
 	s.named = map[uint32]string{}
 	defer s.close()
+	if missed := h.currentAgenda().Missed; missed != 0 { // only a pruning finds the pending messages that it has erased
+		s.blocks = slices.DeleteFunc(s.blocks, func(b *block) bool { return b.first <= missed })
+	}
 	s.keys = newKeySet(slices.Concat(q.IDs, q.CorrelationIDs, []string{q.TraceID})...)
 	for k, next := 0, wal.Index(firstEntry); next <= through; k++ {
 		if k == len(s.blocks) || ctx.Err() != nil {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"strconv"
 
@@ -8,7 +9,7 @@ import (
 )
 
 // An Erasure ends the history of messages that have left their queues. It never names their contents. The store
-// only remembers its entry, and passes it to the Recorder. Note.Erases does the same for messages as they leave.
+// remembers it for a while, and passes it to the Recorder. Note.Erases does the same for messages as they leave.
 //
 //	uvarint  number of copies; each is a home and a sequence number
 //	byte     scope of the past; unless it is 0, the name, the client, and the first and the last entry follow
@@ -43,28 +44,41 @@ const (
 	MatchingTopics        // the same, for the subscriptions that any matching topic can reach
 )
 
-// erasureRecord is the cluster record that has the entry of the last erasure.
-const erasureRecord = "erasure"
+// The cluster records of erasures.
+const (
+	erasureRecord = "erasure" // the entry of the last erasure
+	// recentRecord has the entry of the last erasure that it has dropped, and then the entry and the encoding of each later
+	// one that covers something.
+	recentRecord = "recent erasures"
+)
 
 // Erase adds an erasure. The operation needs ErasureLevel, and a batch with it cannot be staged.
 func (b *Batch) Erase(e Erasure) {
-	p := binary.AppendUvarint(nil, uint64(len(e.Copies)))
-	for _, c := range e.Copies {
-		p = binary.AppendUvarint(binary.AppendUvarint(p, uint64(c.Home)), uint64(c.Seq))
-	}
 	if e.Past.Scope > MatchingTopics {
 		b.invalid("unknown scope %d of an erasure", e.Past.Scope)
 	}
+	if e.Past.Scope != 0 {
+		b.checkName(e.Past.Name)
+		b.checkName(e.Past.Client)
+	}
+	p := e.append(nil)
+	b.begin(opErase, len(p))
+	b.buf = append(b.buf, p...)
+	b.end()
+}
+
+func (e *Erasure) append(p []byte) []byte {
+	p = binary.AppendUvarint(p, uint64(len(e.Copies)))
+	for _, c := range e.Copies {
+		p = binary.AppendUvarint(binary.AppendUvarint(p, uint64(c.Home)), uint64(c.Seq))
+	}
 	if p = append(p, byte(e.Past.Scope)); e.Past.Scope != 0 {
 		for _, name := range []string{e.Past.Name, e.Past.Client} {
-			b.checkName(name)
 			p = append(binary.AppendUvarint(p, uint64(len(name))), name...)
 		}
 		p = binary.AppendUvarint(binary.AppendUvarint(p, uint64(e.Past.First)), uint64(e.Past.Last))
 	}
-	b.begin(opErase, len(p))
-	b.buf = append(b.buf, p...)
-	b.end()
+	return p
 }
 
 func (r *reader) erasure() *Erasure {
@@ -83,8 +97,39 @@ func (r *reader) erasure() *Erasure {
 // applyErase applies an erasure, or a note that erases. Store.mu is held.
 func (s *Store) applyErase(at wal.Index, e *Erasure) Outcome {
 	s.mu.records = s.mu.records.with(erasureRecord, strconv.FormatUint(uint64(at), 10))
+	if len(e.Copies) > 0 || e.Past.Scope != 0 {
+		s.mu.records = s.mu.records.with(recentRecord, withRecent(s.mu.records[recentRecord], at, e))
+	}
 	s.recording.erased(e)
 	return Outcome{Index: at}
+}
+
+// withRecent adds an erasure to the value of recentRecord, and drops the oldest ones that no longer fit.
+func withRecent(record string, at wal.Index, e *Erasure) string {
+	r := reader{B: e.append(binary.AppendUvarint([]byte(cmp.Or(record, "\x00")), uint64(at)))}
+	dropped := r.Uvarint()
+	for len(r.B) > MaxRecord-binary.MaxVarintLen64 && !r.Bad {
+		dropped = r.Uvarint()
+		r.erasure()
+	}
+	return string(append(binary.AppendUvarint(nil, dropped), r.B...))
+}
+
+// ErasuresSince calls visit for each operation Erase from an entry on that the store still remembers. It reports
+// whether the store remembers all that follow this entry.
+func (s *Store) ErasuresSince(first wal.Index, visit func(wal.Index, *Erasure)) (complete bool) {
+	return visitRecent(s.Record(recentRecord), first, visit)
+}
+
+func visitRecent(record string, first wal.Index, visit func(wal.Index, *Erasure)) (complete bool) {
+	r := reader{B: []byte(cmp.Or(record, "\x00"))}
+	dropped := wal.Index(r.Uvarint())
+	for len(r.B) > 0 && !r.Bad {
+		if at, e := wal.Index(r.Uvarint()), r.erasure(); at >= first && !r.Bad {
+			visit(at, e)
+		}
+	}
+	return dropped <= first && !r.Bad
 }
 
 // LastErasure returns the entry of the last erasure, or 0. It is replicated state, so a node that receives a snapshot

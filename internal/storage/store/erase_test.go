@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 func TestLastErasure(t *testing.T) {
@@ -49,4 +51,23 @@ func TestLastErasure(t *testing.T) {
 			}
 		})
 	}
+}
+
+// FuzzRecentErasures checks that a readable record takes another erasure, and stays within its limit.
+func FuzzRecentErasures(f *testing.F) {
+	large := &Erasure{Copies: make([]Copy, MaxRecord/3), Past: Past{Scope: OneQueue, Name: "q"}}
+	f.Add("")
+	f.Add(withRecent("", 5, large))
+	f.Fuzz(func(t *testing.T, record string) {
+		const at = ^wal.Index(0)
+		if !visitRecent(record, at, func(wal.Index, *Erasure) {}) {
+			return
+		}
+		var last *Erasure
+		record = withRecent(record, at, large)
+		complete := visitRecent(record, at, func(_ wal.Index, e *Erasure) { last = e })
+		if !complete || len(record) > MaxRecord || len(last.Copies) != len(large.Copies) || last.Past != large.Past {
+			t.Fatalf("the record has %d bytes, and is complete: %t", len(record), complete)
+		}
+	})
 }
