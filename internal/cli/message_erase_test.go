@@ -69,8 +69,19 @@ func TestForceEndsTheHistory(t *testing.T) {
 	if _, stderr, status := quorate(t, "message", "remove", "orders", "--id", id); status != 1 || !strings.Contains(stderr, "--erase") {
 		t.Errorf("got %s", stderr)
 	}
-	if out := run("message", "remove", "orders", "--id", id, "--force"); !strings.Contains(out, "erased 1 consumed message") {
-		t.Errorf("got %s", out)
+	run("topic", "create", "news")
+	for _, c := range []struct{ args, want string }{
+		{"topic delete news --dry-run", "the consumed messages of the selection would be erased"},
+		{"message remove orders --text first --count 1", "the history stays, because a count"},
+		{"message remove orders --dry-run --id " + id, "no pending one destroyed; 1 consumed messages would be erased"},
+		{"message remove orders --id " + id, "erased 1 consumed message\nthis cannot be undone"},
+	} {
+		if out := run(strings.Fields(c.args + " --force")...); !strings.Contains(out, c.want) {
+			t.Errorf("%s: got %s", c.args, out)
+		}
+	}
+	if audit := fmt.Sprint(st.Changes()); strings.Count(audit, "read consumed messages") != 2 { // the list and the dry run
+		t.Errorf("got %s", audit)
 	}
 	run("queue", "purge", "orders")
 	if out := run("message", "history", "orders"); strings.Contains(out, "first") || !strings.Contains(out, "second") {

@@ -123,7 +123,7 @@ func undoRemoval(c *cobra.Command, done *api.Removal) undoing {
 	for _, id := range done.Bin {
 		commands = append(commands, undoWith(c, "bin restore", []string{id}).Undo)
 	}
-	return undoing{strings.Join(commands, " && "), done.Permanent}
+	return undoing{strings.Join(commands, " && "), done.Permanent || done.HistoryEnded || done.Consumed > 0}
 }
 
 // messages formats the number of messages that a change has processed. A response without a body has no number.

@@ -90,7 +90,7 @@ func (e *Erased) Messages() (n int) {
 }
 
 // Erase destroys the selected messages wherever they are, including those that arrive while it runs. It needs the read
-// permission for a queue, and also the admin permission for a topic. A pattern covers only such destinations.
+// permission for a queue, and also the admin permission for a topic. A pattern covers only such destinations, and the result says so.
 // With an error, the result has the progress so far. Erase is safe to repeat.
 func (s *Scope) Erase(ctx context.Context, request Erasure) (Erased, error) {
 	ms := s.b.current()
@@ -101,6 +101,9 @@ func (s *Scope) Erase(ctx context.Context, request Erasure) (Erased, error) {
 	e, err := s.newEraser(ctx, ms, request)
 	if err = cmp.Or(err, ms.checkErasable(eraseOp), ms.admin.checkDamageStays(eraseOp, review)); err != nil {
 		return Erased{}, err
+	}
+	if len(e.permitted) < len(e.patterns) {
+		e.leave(notSearched)
 	}
 	if err = e.run(ctx); err == nil && review.DryRun {
 		err = ErrDryRun
@@ -262,6 +265,7 @@ const (
 	sentByBranch  = "A prepared XA transaction sends a message to %s that may match: end the transaction, and repeat the erasure."
 	beingMoved    = "A message in %s is being moved or dead-lettered: repeat the erasure."
 	notPermitted  = "A message is in a dead letter queue or subscription for which you lack the permission."
+	notSearched   = "The wildcard also matches queues or topics for which you lack the permission, and they were not searched."
 	notAnswered   = "A part of the history is only on nodes that did not answer (%s): repeat the erasure when they run."
 	damagedInside = "Some messages in %s cannot be examined, because %s."
 )

@@ -114,6 +114,7 @@ func (s *Scope) endingHistory(ctx context.Context, op string, q history.Query, s
 func (s *Scope) endHistory(ctx context.Context, ms *master, op string, q history.Query, sel *Selection) error {
 	review := ReviewOf(ctx)
 	if sel != nil && sel.onlyPending() { // the exits have ended the history of these messages
+		review.HistoryStays = "a count, a position or a group selects only pending messages"
 		return nil
 	}
 	e := &eraser{dryRun: review.DryRun, master: ms, scope: s}
@@ -124,12 +125,13 @@ func (s *Scope) endHistory(ctx context.Context, ms *master, op string, q history
 	if q.Pattern.IsZero() && e.Filter == (Filter{}) { // it needs no search
 		ms.erasePast(&b, &q)
 	} else {
+		listed := s.countListed(ctx, q, e.Filter)
 		err := e.erasePages(ctx, q, !hasWildcard(q.Pattern.Name) || e.mayErase(q.Pattern) == nil)
-		done := e.result()
-		if review.Consumed = done.Messages(); err != nil {
+		if err != nil {
 			return err
 		}
-		if len(done.Remaining) > 0 {
+		done := e.result()
+		if review.Consumed = listed; len(done.Remaining) > 0 {
 			review.HistoryStays = "a part of it needs further permissions, or nodes that did not answer"
 		}
 		b.Erase(store.Erasure{}) // see eraser.run
@@ -149,4 +151,17 @@ func (s *Scope) endHistory(ctx context.Context, ms *master, op string, q history
 	})
 	_, err := ms.proposeAndWait(ctx, op, &b, nil)
 	return err
+}
+
+// countListed counts the matches that the user could list. The number of erased messages would reveal the contents of
+// hidden and expired ones.
+func (s *Scope) countListed(ctx context.Context, q history.Query, f Filter) (n int) {
+	q.ID, q.CorrelationID, q.Selector, q.Text = f.ID, f.CorrelationID, f.Selector, f.Text
+	for {
+		page, err := s.History(ctx, q)
+		if n += len(page.Messages); err != nil || page.Done { // a policy may refuse it, and the erasure reports any other failure
+			return n
+		}
+		q.After = page.Next
+	}
 }

@@ -213,7 +213,7 @@ func TestErasureNeedsPermissions(t *testing.T) {
 	if _, remaining := r.erased(reader, anywhere("t.dead", Filter{}), false); remaining != notPermitted {
 		t.Errorf("got %q", remaining)
 	}
-	if got, remaining := r.erased(reader, anywhere(">", Filter{}), false); !slices.Equal(got, []string{"queue://t.q pending 1"}) || remaining != "" {
+	if got, remaining := r.erased(reader, anywhere(">", Filter{}), false); !slices.Equal(got, []string{"queue://t.q pending 1"}) || remaining != notSearched {
 		t.Errorf("got %q. %s", got, remaining)
 	}
 	r.wantBodies("hidden.q", "x")
@@ -256,6 +256,23 @@ func TestForcedRequestsEndTheHistory(t *testing.T) {
 			r.wantBodies("a.q", "x3")
 		}
 	}
+}
+
+func TestForcedRemovalRevealsNoHiddenMessage(t *testing.T) {
+	r := newRig(t, withHiding)
+	r.consume("secret.q", "x1")
+	r.consume("open.q", "x2")
+	r.quiet()
+	for _, dryRun := range []bool{true, false} {
+		for name, want := range map[string]int{"secret.q": 0, "*.q": 1} {
+			review := Review{DryRun: dryRun, Force: true, EndsHistory: true}
+			_, err := r.operator().Remove(WithReview(t.Context(), &review), name, Selection{Text: "x"})
+			if !review.HistoryEnded || review.Consumed != want {
+				t.Errorf("%s, dry run %t: %d consumed messages, %v", name, dryRun, review.Consumed, err)
+			}
+		}
+	}
+	r.wantErased(anywhere(">", Filter{}))
 }
 
 func TestErasureWaitsForTheUpgrade(t *testing.T) {

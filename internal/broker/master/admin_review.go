@@ -40,7 +40,7 @@ type Review struct {
 	// The following fields have the effect of EndsHistory.
 	HistoryEnded bool
 	HistoryStays string // the reason
-	Consumed     int    // the erased messages, if the request has searched for them
+	Consumed     int    // the erased messages that the user could list, if the request has searched for them
 
 	PreviousDue time.Time // of the job that Reschedule has changed
 

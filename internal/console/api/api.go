@@ -225,7 +225,7 @@ func (c *call) broker() (*master.Scope, error) {
 // destination returns the queue or topic that the request's path names.
 func (c *call) destination() message.Destination {
 	d := message.Destination{Kind: message.Queue, Name: c.PathValue("name")}
-	if strings.HasPrefix(c.URL.Path, prefix+"/topics/") {
+	if path := strings.TrimPrefix(c.URL.Path, prefix); strings.HasPrefix(strings.TrimPrefix(path, previewPrefix), "/topics/") {
 		d.Kind = message.Topic
 	}
 	return d

@@ -103,15 +103,20 @@ func (p Preview) String() string {
 	fate := "processed, and none destroyed"
 	if p.Permanent {
 		fate = "destroyed permanently"
+	} else if p.HistoryEnded {
+		fate = "processed, and no pending one destroyed"
 	}
 	text := fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(master.Change(p.Expected), p.Cause))
 	if p.Creates != "" {
 		text += "; " + p.Creates + " does not exist, and would be created"
 	}
-	if p.HistoryEnded {
-		text += "; the consumed messages of the selection would be erased"
-	} else if p.HistoryStays != "" {
+	switch {
+	case p.HistoryStays != "":
 		text += "; the history would stay, because " + p.HistoryStays
+	case p.Consumed > 0:
+		text += fmt.Sprintf("; %d consumed messages would be erased", p.Consumed)
+	case p.HistoryEnded:
+		text += "; the consumed messages of the selection would be erased"
 	}
 	return text
 }

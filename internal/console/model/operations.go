@@ -56,6 +56,9 @@ func (s *Session) takeAway(ctx context.Context, required Role, do, on string, fn
 	} else if review.HistoryEnded {
 		c.Result = "history ended"
 	}
+	if review.DryRun && review.Consumed > 0 { // the count tells about their contents
+		s.AuditConsumed(on, nil)
+	}
 	s.record(c)
 	return err
 }
