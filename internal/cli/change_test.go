@@ -37,9 +37,6 @@ func withoutUndo(out string) string {
 func TestUndo(t *testing.T) {
 	st, run := startMaster(t)
 	const odd = "it's $HOME"
-	for _, queue := range []string{"q", "q", odd, "queue/x", "busy"} {
-		st.Send(t, queue, "text")
-	}
 	run("queue", "create", "empty")
 	run("subscription", "create", "c", "idle", "t", "--selector", "a = 'b'")
 	run("subscription", "create", "c", "s", "t")
@@ -51,6 +48,9 @@ func TestUndo(t *testing.T) {
 		if _, err := st.Broker.Post(t.Context(), m); err != nil {
 			t.Fatal(err)
 		}
+	}
+	for _, queue := range []string{"q", "q", odd, "queue/x", "busy"} { // these wait for the non-persistent message
+		st.Send(t, queue, "text")
 	}
 	list := func(into any, what string) {
 		if err := json.Unmarshal([]byte(run(what, "list", "--json")), into); err != nil {
