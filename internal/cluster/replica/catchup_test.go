@@ -60,7 +60,12 @@ type laggingSlave struct {
 func newLaggingSlave(c *cluster, released bool, delay time.Duration) (l *host, s *laggingSlave) {
 	c.t.Helper()
 	for _, h := range c.hosts {
-		h.tweak = func(cfg *Config) { cfg.Limits.SegmentBytes, cfg.Limits.LogBytes = 8<<10, 24<<10 }
+		earlier := h.tweak
+		h.tweak = func(cfg *Config) {
+			if cfg.Limits.SegmentBytes, cfg.Limits.LogBytes = 8<<10, 24<<10; earlier != nil {
+				earlier(cfg)
+			}
+		}
 	}
 	c.bootstrap()
 	l = c.leader()
@@ -160,9 +165,11 @@ func TestLogWaitsForInstallation(t *testing.T) {
 // allows.
 func TestLogWaitsLonger(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		for _, h := range c.hosts {
+			h.tweak = func(cfg *Config) { cfg.Limits.CatchUpBytes = 32 << 10 }
+		}
 		l, s := newLaggingSlave(c, false, 15*time.Second)
 		l.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 1 << 30})
-		_ = l.node.do(func(l *loop) error { l.n.cfg.Limits.CatchUpBytes = 32 << 10; return nil })
 		s.start()
 		c.load(l, 125*time.Millisecond, s.caughtUp) // 120 KB during each load
 		if n := s.begun.Load(); n < 2 || n > 5 {

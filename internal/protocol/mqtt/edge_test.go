@@ -354,15 +354,17 @@ func TestNonPersistentSessionAcrossChangeOfMaster(t *testing.T) {
 			unacked := []uint16{0, want[*wire.Publish](subs[1]).ID, want[*wire.Publish](subs[2]).ID}
 			synctest.Wait()
 			change(c)
-			pub.publish("t", "3")
-			subs[0].receive("t", "3")
-			for qos := 1; qos <= 2; qos++ {
-				sub := subs[qos]
-				if name != "transfer" {
+			if name != "transfer" { // first, because a pipe has no buffer, and the other edge may resume later
+				for _, sub := range subs[1:] {
 					want[*wire.Disconnect](sub)
 					sub.wantEnd()
-					continue
 				}
+				subs = subs[:1]
+			}
+			pub.publish("t", "3")
+			subs[0].receive("t", "3")
+			for qos := 1; qos < len(subs); qos++ {
+				sub := subs[qos]
 				sub.ack(wire.TypePuback, unacked[qos])
 				sub.receive("t", "2")
 				sub.receive("t", "3")
