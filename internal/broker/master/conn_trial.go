@@ -67,9 +67,10 @@ type trial struct {
 
 // A connSearch is the state of one connection in the search for a poison message.
 type connSearch struct {
-	onTrial atomic.Bool   // see queue.Consumer.OnTrial
-	settled chan struct{} // constant once onTrial has been set
-	began   time.Time     // of its first request for a trial
+	onTrial  atomic.Bool   // see queue.Consumer.OnTrial
+	hadTrial atomic.Bool   // onTrial has been set
+	settled  chan struct{} // constant once onTrial has been set
+	began    time.Time     // of its first request for a trial
 	achievement
 }
 
@@ -256,6 +257,7 @@ func (h *trialHost) startOf(t *trial) time.Time {
 // conduct runs one trial.
 func (h *trialHost) conduct(t *trial) {
 	l, c, ts := t.source, t.source.sub.conn, &h.master.trials
+	l.sub.opening.Wait() // until then, the connection does not know the deliveries of the subscription
 	if !l.consumer.AwaitsTrial() {
 		return
 	}
@@ -269,6 +271,7 @@ func (h *trialHost) conduct(t *trial) {
 		h.exempt(l)
 		return
 	}
+	c.search.hadTrial.Store(true)
 	c.search.onTrial.Store(true)
 	defer c.resumeAfterTrial()
 	if !contested {

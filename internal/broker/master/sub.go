@@ -61,6 +61,8 @@ type subscription struct {
 
 	replayedBy map[[16]byte]string // the first topic of each contentDigest; see replayBuffered
 
+	opening sync.WaitGroup // pending until the connection has the subscription, or it has ended
+
 	announceMu sync.Mutex // orders the ConsumerAdded and ConsumerRemoved events
 	announced  bool       // ConsumerAdded was emitted
 

@@ -50,11 +50,7 @@ func (c *localConn) subscribe(spec broker.Spec) (*subscription, error) {
 		s.replaces.adviseBridges(ConsumerRemoved)
 		s.replaces = nil
 	}()
-	if err := s.start(r.names); err != nil {
-		s.end(queue.Seen)
-		return nil, err
-	}
-	if err := s.register(r.principal, opened); err != nil {
+	if err := s.establish(&r, opened); err != nil {
 		return nil, err
 	}
 	s.announce()
@@ -158,6 +154,17 @@ func (r *subscribeRequest) newSubscription(nameBytes int) (*subscription, error)
 	}, nil
 }
 
+// establish starts the subscription, and then registers it.
+func (s *subscription) establish(r *subscribeRequest, opened uint64) error {
+	s.opening.Add(1)
+	defer s.opening.Done()
+	if err := s.start(r.names); err != nil {
+		s.end(queue.Seen)
+		return err
+	}
+	return s.register(r.principal, opened)
+}
+
 // start attaches the subscription to its destinations. Deliveries may begin before it returns.
 func (s *subscription) start(all []message.Destination) error {
 	c := s.conn
@@ -203,8 +210,8 @@ func (s *subscription) register(authorized *broker.Principal, opened uint64) err
 			return err
 		}
 	}
-	if c.opened.Load() != opened {
-		s.reopened() // localConn.reopened may have missed the new subscription
+	if c.opened.Load() != opened || c.search.hadTrial.Load() {
+		s.reopened() // localConn.reopened or the end of a trial may have missed the new subscription
 	}
 	return nil
 }
