@@ -225,10 +225,13 @@ func monitors(n *node) {
 		}
 		defer res.Body.Close()
 		size, err := io.Copy(io.Discard, res.Body)
-		if err != nil {
-			return err
+		if err != nil || res.StatusCode != http.StatusOK {
+			return fmt.Errorf("%s: status %d, error %v", path, res.StatusCode, err)
 		}
-		return atLeast(int(size), 5000) // more than any error
+		if strings.Contains(path, "?text=") { // a search ends its page after some time, so a busy node returns fewer messages
+			return atLeast(int(size), 1000)
+		}
+		return atLeast(int(size), 5000) // more than any error of Jolokia
 	}
 	n.together(3*len(paths), func(i int) error { return get(paths[i%len(paths)]) })
 	n.together(8, func(int) error { return get("/api/message/" + oneQueue.Name + "?type=queue") })

@@ -225,10 +225,11 @@ func (b *Budget) grant(c *claim) bool {
 	return true
 }
 
-// poolHasRoom reports whether the holds may take n more bytes. They get at most half as much as stays free, because
-// their work leaves garbage, and can take turns instead.
+// poolHasRoom reports whether the holds may take n more bytes. They get at most half as much as stays free, and a fifth of
+// broker.memory, because their work leaves garbage, and can take turns instead.
 func (b *Budget) poolHasRoom(n int) bool {
-	return b.memory > 0 && int64(n) <= (b.free.Load()-2*b.pool.Held())/3
+	held := b.pool.Held()
+	return b.memory > 0 && int64(n) <= min((b.free.Load()-2*held)/3, b.memory/5-held)
 }
 
 // pause moves a delivery from the overdraft to Budget.paused, and reports whether it fits.

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 )
 
-const basePool = limits.BaseMemory / 3
+const basePool = limits.BaseMemory / 5
 
 func take(t *testing.T, b *Budget, s Stage, n int) *Hold {
 	h := b.Hold(s, nil)
@@ -75,7 +75,7 @@ func TestOnlyAStalledClientThatBlocksOthersIsEvicted(t *testing.T) {
 
 func TestBusyConsumerIsEvictedOnlyWithoutRoomForItsDelivery(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *Budget) {
-		const size = 64 << 20
+		const size = 80 << 20
 		defer take(t, b, Receive, basePool).Release()
 		var busy []*Hold
 		for range 3 {

@@ -29,7 +29,7 @@ var connections = []Limit{
 		Beyond: "The sends of a further client are discarded after five minutes."},
 	{Resource: "Sessions, transaction ids, AMQP control links, MQTT topic aliases, STOMP's temporary names, and OpenWire's cache beyond 256 KiB", Scope: "connection", Source: "protocol/duplex.ownState", Unit: Bytes,
 		Beyond: "Further ones need free memory for clients. Without it, STOMP answers with `ERROR`, and other protocols close the connection."},
-	{Resource: "Large messages being received, delivered, browsed, converted or forwarded; a third of the memory for clients", Scope: "node", Value: BaseMemory / 3 &^ (1<<20 - 1), Unit: Bytes,
+	{Resource: "Large messages being received, delivered, browsed, converted or forwarded; a fifth of `broker.memory`, and at most a third of the memory for clients", Scope: "node", Value: BaseMemory / 5, Unit: Bytes,
 		Beyond: "Further messages take turns. A client that stalls for ten seconds during its turn is disconnected if others are waiting."},
 	{Resource: "Memory to convert a body for another protocol; grows with `broker.memory`", Scope: "message", Value: ConversionMemory.Base, Unit: Bytes,
 		Beyond: "The consumer gets the stored body as bytes, with the property `bodyConversionError`."},
