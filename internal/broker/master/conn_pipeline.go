@@ -152,6 +152,13 @@ func (p *pipeline) add(o *op, delayed bool) (waits bool) {
 	return waits
 }
 
+// isEmpty reports whether all requests are complete.
+func (p *pipeline) isEmpty() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.ops) == 0
+}
+
 // applyEffects applies the effects of the ready requests, up to the first request that is not
 // ready.
 func (p *pipeline) applyEffects() {

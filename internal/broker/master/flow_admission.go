@@ -7,7 +7,7 @@ import (
 )
 
 // An admission limits the bytes in flight: proposals that the log has not applied, and messages
-// that have not reached their shard. Waiting senders are admitted in FIFO order. A connection
+// that have not reached their shard. Waiting senders are admitted in FIFO order, except in acquireInFlight. A connection
 // requests one message at a time, so no connection can starve the others.
 type admission struct {
 	limit int64
@@ -28,8 +28,7 @@ type waiter struct {
 // admitted when nothing else is in flight.
 func (a *admission) acquire(ctx context.Context, n int64) error {
 	a.mu.Lock()
-	if len(a.waiters) == 0 && a.fits(n) {
-		a.used += n
+	if a.acquireAtOnce(n) {
 		a.mu.Unlock()
 		return nil
 	}
@@ -53,6 +52,39 @@ func (a *admission) acquire(ctx context.Context, n int64) error {
 	a.used -= n // granted at the same moment
 	a.serve()
 	return ctx.Err()
+}
+
+// modestSend is the largest weight in bytes of a send that may overtake the waiting ones.
+const modestSend = 16 << 10
+
+// acquireInFlight reserves the bytes of a connection's request. A small request that only the log must handle does not
+// wait if the connection has nothing else in its pipeline. Its client throttles itself, and one message for many
+// subscribers may take minutes to spill.
+func (c *localConn) acquireInFlight(w requestWeight) error {
+	a := &c.master.admission
+	if a.tryAcquire(w.inFlight) {
+		return nil
+	}
+	if onlyLogged := w.logged == w.disk && !w.spills; onlyLogged && w.inFlight <= modestSend && c.pipe.isEmpty() {
+		a.take(w.inFlight)
+		return nil
+	}
+	return a.acquire(c.Ctx, w.inFlight)
+}
+
+// tryAcquire reserves n bytes if that needs no wait.
+func (a *admission) tryAcquire(n int64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.acquireAtOnce(n)
+}
+
+func (a *admission) acquireAtOnce(n int64) bool {
+	ok := len(a.waiters) == 0 && a.fits(n)
+	if ok {
+		a.used += n
+	}
+	return ok
 }
 
 // awaitRoom waits until the bytes in flight are within the limit, or until ctx ends.

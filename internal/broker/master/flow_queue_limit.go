@@ -388,7 +388,7 @@ func (o *queueFull) describeUsage(*master) string {
 // awaitQueueSpace acquires in-flight bytes and the reservation that needs returns. It calls needs for
 // each attempt, because routes and policies can change during a wait. If a queue is full and has
 // producer flow control, it waits until the timeout of the first send. Without flow control it fails at once.
-func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, needs func() (reservation, error)) (reservation, error) {
+func (c *localConn) awaitQueueSpace(op string, w requestWeight, first *outgoing, needs func() (reservation, error)) (reservation, error) {
 	var b *blockedSend
 	defer func() {
 		if b != nil {
@@ -396,12 +396,12 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 		}
 	}()
 	for {
-		if err := c.master.admission.acquire(c.Ctx, inFlight); err != nil {
+		if err := c.acquireInFlight(w); err != nil {
 			return nil, c.closedError(err)
 		}
 		rv, err := needs()
 		if err != nil {
-			c.master.admission.release(inFlight)
+			c.master.admission.release(w.inFlight)
 			return nil, err
 		}
 		o := rv.takeSettled(c.Ctx)
@@ -412,7 +412,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 			rv.force()
 			return rv, nil
 		}
-		c.master.admission.release(inFlight)
+		c.master.admission.release(w.inFlight)
 		waits := o.box.bounded(false)
 		if again, _ := needs(); again[o.box] != rv[o.box] { // the limit no longer applies, or the original of a duplicate has arrived
 			continue

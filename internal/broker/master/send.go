@@ -234,7 +234,7 @@ func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, ack
 	}
 	a.inFlight = w.inFlight
 	for {
-		if err := c.enterTargets(&a, op, by, sends, acks); err != nil {
+		if err := c.enterTargets(&a, w, op, by, sends, acks); err != nil {
 			return a, err
 		}
 		waits := u.claim(&a, sends, w)

@@ -86,7 +86,7 @@ func (u *usage) checkCopies(op string, bytes int64) error {
 
 // enterTargets makes the targets of a request final, and reserves a.inFlight and the space in its queues. It starts again
 // if a target changes during a wait. After an error, a holds nothing.
-func (c *localConn) enterTargets(a *admitted, op string, by *broker.Principal, sends []outgoing, acks []*ackSet) (err error) {
+func (c *localConn) enterTargets(a *admitted, w requestWeight, op string, by *broker.Principal, sends []outgoing, acks []*ackSet) (err error) {
 	var credit reservation
 	needs := func() (room reservation, err error) {
 		if err := c.recheckRequest(by, sends, acks); err != nil {
@@ -101,7 +101,7 @@ func (c *localConn) enterTargets(a *admitted, op string, by *broker.Principal, s
 		return room, nil
 	}
 	for {
-		if a.room, err = c.awaitQueueSpace(op, a.inFlight, &sends[0], needs); err != nil {
+		if a.room, err = c.awaitQueueSpace(op, w, &sends[0], needs); err != nil {
 			return err
 		}
 		a.epoch = c.master.registry.enterEpoch(sends)

@@ -1,0 +1,47 @@
+package master
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorate/quorate/internal/broker"
+)
+
+// While others have used up the bytes in flight, only one small persistent send of each connection passes.
+func TestModestSendPassesWaitingSends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, nil), queueNamed("q")
+		consumer, admission := r.connect(""), &r.b.current().admission
+		consumer.subscribe(broker.Spec{Destination: q})
+		admission.take(2 * admission.limit)
+		large, volatile := persistent(q, "large"), persistent(q, "volatile")
+		large.Body, volatile.Persistent = make([]byte, modestSend), false
+		go r.connect("").send(large, nil)
+		go r.connect("").send(volatile, nil)
+		synctest.Wait()
+
+		p := r.connect("")
+		p.send(persistent(q, "1"), nil)
+		p.send(persistent(q, "2"), nil)
+		consumer.expect("1", "2")
+
+		resume := r.log.pause()
+		go func() {
+			for _, body := range []string{"3", "4"} {
+				if err := p.c.Send(broker.Producer{}, persistent(q, body), nil, func(error) {}); err != nil {
+					t.Error(err)
+				}
+			}
+		}()
+		synctest.Wait()
+		resume()
+		consumer.expect("3")
+		if synctest.Wait(); len(consumer.got) != 0 {
+			t.Errorf("%d further messages have passed", len(consumer.got))
+		}
+		admission.release(2 * admission.limit)
+		if synctest.Wait(); len(consumer.got) != 3 {
+			t.Errorf("%d of 3 waiting messages have arrived", len(consumer.got))
+		}
+	})
+}
