@@ -38,7 +38,7 @@ var connections = []Limit{
 	{Resource: "Deliveries not yet written to the socket", Scope: "connection", Source: "broker.MaxUnwritten", Unit: Bytes,
 		Beyond: "Dispatch to the connection pauses. The limit falls to 16 KiB while the memory for clients is scarce."},
 	{Resource: "Unacknowledged deliveries beyond 32,768 for each consumer, at 512 bytes each; about three sevenths of the memory for clients", Scope: "broker", Value: BaseMemory * 3 / 7 &^ (1<<20 - 1), Unit: Bytes,
-		Beyond: "Dispatch pauses for the consumers that hold the most, until they acknowledge. With `advisoryForConsumed`, the messages count too."},
+		Beyond: "Dispatch pauses for the consumers that hold the most, until they acknowledge. If the node is close to the memory limit of its container, only 16 are free. With `advisoryForConsumed`, the messages count too."},
 	{Resource: "Deliveries that wait for a consumer's credit or window", Scope: "consumer", Source: "broker/master.maxSuspended", Unit: Bytes,
 		Beyond: "Dispatch to that consumer pauses."},
 	{Resource: "Acknowledgements and delivery counts that wait for the log", Scope: "broker", Source: "broker/master.maxUnlogged",

@@ -12,6 +12,12 @@ import (
 // processMemory is the argument of LimitProcess, or 0.
 var processMemory atomic.Int64
 
+var nearLimit atomic.Bool
+
+// NearLimit reports whether the memory in use exceeds the two thirds of its container's limit that a node plans with.
+// It is false without such a limit.
+func NearLimit() bool { return nearLimit.Load() }
+
 // ProcessMemory returns the soft memory limit of the process, or math.MaxInt64 if there is none.
 func ProcessMemory() int64 {
 	if n := processMemory.Load(); n > 0 {
@@ -29,13 +35,18 @@ func LimitProcess(memory, granted int64, log *slog.Logger) (stop func()) {
 	var follower sync.WaitGroup
 	follower.Go(func() {
 		var warned time.Time
-		for tick := time.Tick(time.Second); ; {
+		every := time.Second
+		if granted > 0 {
+			every /= 5 // the kernel ends the process at that limit
+		}
+		for tick := time.Tick(every); ; {
 			select {
 			case <-done:
 				return
 			case <-tick:
 			}
 			used := memoryInUse()
+			nearLimit.Store(granted > 0 && used > granted/3*2)
 			debug.SetMemoryLimit(collectorLimit(memory, granted, used))
 			if used > memory && time.Since(warned) > time.Hour {
 				warned = time.Now()
@@ -47,6 +58,7 @@ func LimitProcess(memory, granted int64, log *slog.Logger) (stop func()) {
 		close(done)
 		follower.Wait()
 		processMemory.Store(0)
+		nearLimit.Store(false)
 		debug.SetMemoryLimit(memory)
 	}
 }

@@ -132,7 +132,7 @@ const (
 	DurableBytes    = 1600
 	ConsumerBytes   = 2688 // includes the state machine of its queue, or of its pending topic messages
 	ProducerBytes   = 448
-	MatchBytes      = 320 // per queue that a wildcard matches, or per TopicsPerMatch matched topics
+	MatchBytes      = 640 // per queue that a wildcard matches, or per TopicsPerMatch matched topics
 	RetainedBytes   = 160
 )
 

@@ -30,6 +30,8 @@ type Limits struct {
 
 	Quotas *limits.Quotas // limits on the objects that clients create
 	Budget *budget.Budget // the memory for clients, which a master shares with the edge of its node
+
+	NearLimit func() bool // default limits.NearLimit
 }
 
 func (l Limits) withDefaults() Limits {
@@ -40,6 +42,9 @@ func (l Limits) withDefaults() Limits {
 	}
 	if l.Budget == nil {
 		l.Budget = budget.New(limits.BaseMemory)
+	}
+	if l.NearLimit == nil {
+		l.NearLimit = limits.NearLimit
 	}
 	def(&l.InFlight, l.Budget.Of(limits.InFlightMemory))
 	def(&l.Memory, l.Budget.Of(limits.MessageMemory))

@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -224,6 +225,39 @@ func TestUnacknowledgedDeliveriesPauseTheirConsumer(t *testing.T) {
 		}
 		ack(t, held[len(held)/2], true)
 		c.expect(fmt.Sprint(len(held) + 1))
+	})
+}
+
+func TestUnacknowledgedDeliveriesNearTheEnforcedLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size, batch = 2 << 20, 300 // one batch has less than an eighth of the budget
+		var near atomic.Bool
+		near.Store(true)
+		r, q := newRig(t, func(c *Config) {
+			c.Limits.Budget, c.Limits.NearLimit = budget.NewOfSize(limits.BaseMemory, size), near.Load
+		}), queueNamed("q")
+		c, received := r.connect("c"), 0
+		send := func(n int) {
+			c.sends(q, 1, n)
+			for synctest.Wait(); len(c.got) > 0; synctest.Wait() {
+				<-c.got
+				received++
+			}
+		}
+		c.subscribe(broker.Spec{Destination: q, Prefetch: 10 * batch})
+		if send(batch); received != batch {
+			t.Fatalf("%d of %d messages have arrived, although they take little memory", received, batch)
+		}
+		send(batch)
+		before := received
+		if send(batch); received != before {
+			t.Errorf("the consumer has received %d further messages", received-before)
+		}
+		near.Store(false)
+		time.Sleep(budget.LongestPoll)
+		if send(0); received != 3*batch {
+			t.Errorf("%d of %d messages have arrived", received, 3*batch)
+		}
 	})
 }
 

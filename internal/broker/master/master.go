@@ -47,6 +47,7 @@ type master struct {
 	upgrade     formatUpgrade
 	marks       deliveryMarks
 	unlogged    atomic.Int64 // see maxUnlogged
+	unacked     atomic.Int64 // the unacknowledged deliveries of all consumers, in units of fewUnacked
 	branches    branches     // XA branches
 	importing   atomic.Bool  // see restoreWithNotes
 	retained    retainedStore

@@ -292,6 +292,23 @@ func (rl *relay) release(cause error) {
 // relayed reports whether an edge holds the client's socket.
 func (c *localConn) relayed() bool { return c.Info().Node != "" }
 
+// congestedRelay returns the relay of a connection if its stream is congested, or nil. Each subscriber's copy of a body
+// crosses the stream, so one large message could otherwise delay all clients of the edge for seconds.
+func (c *localConn) congestedRelay() *relay {
+	if rc, ok := c.Outlet.(*relayConn); ok && rc.rl.out.Congested() && rc.rl.ctx.Err() == nil {
+		return rc.rl
+	}
+	return nil
+}
+
+// awaitFlush waits until the queued frames are written, or the stream has ended.
+func (rl *relay) awaitFlush() {
+	select {
+	case <-rl.out.Flushed():
+	case <-rl.ctx.Done():
+	}
+}
+
 // edgeLost reports whether the relay stream of a relayed connection has ended, or was silent in a transfer.
 func (c *localConn) edgeLost() bool {
 	rc, ok := c.Outlet.(*relayConn)

@@ -47,9 +47,13 @@ func (l *source) admitLarge(e *queue.Entry) bool {
 		return true
 	}
 	t := l.largeTurn()
-	if t.message = nil; !t.hold.Carry(m.Body) {
-		t.exempt(0)
-		t.await(len(m.Body))
+	t.message = nil
+	if rl := l.sub.conn.congestedRelay(); rl != nil {
+		t.await(rl.awaitFlush)
+		return false
+	}
+	if size := len(m.Body); !t.hold.Carry(m.Body) {
+		t.await(func() { t.acquire(size) })
 		return false
 	}
 	t.message, t.shared = m, l.box.sharersLog > 0
@@ -71,16 +75,22 @@ func (l *source) largeTurn() *largeTurn {
 	return t
 }
 
-// await pauses the subscription until the turn has n bytes.
-func (t *largeTurn) await(n int) {
+// acquire waits until the turn has n bytes.
+func (t *largeTurn) acquire(n int) {
+	if t.hold.Resize(n) == nil { // after an error, Carry decides again
+		t.hold.Watch(t.hold.Release) // the message may be unreadable
+		t.hold.Expect(n)
+	}
+}
+
+// await pauses the subscription until wait has returned.
+func (t *largeTurn) await(wait func()) {
 	l := t.source
+	t.exempt(0)
 	resume := l.sub.room.Wait()
 	t.waiting = true
 	l.sub.conn.master.wg.Go(func() {
-		if t.hold.Resize(n) == nil { // after an error, Carry decides again
-			t.hold.Watch(t.hold.Release) // the message may be unreadable
-			t.hold.Expect(n)
-		}
+		wait()
 		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 			t.waiting = false
 			resume()

@@ -15,6 +15,15 @@ import (
 // prefetch, because a consumer that acknowledges in batches would wait for ever if its dispatch paused within a batch.
 const freeUnacked = 32768 * ackBytes
 
+// fewUnacked replaces freeUnacked while the kernel is about to end the node because of the deliveries.
+const fewUnacked = 16 * ackBytes
+
+// deliveriesEndangerNode reports whether the process is near its enforced limit, and much of its memory has unacknowledged deliveries.
+func (ms *master) deliveriesEndangerNode() bool {
+	l := &ms.cfg.Limits
+	return ms.unacked.Load()*fewUnacked > l.Budget.Size()/8 && l.NearLimit()
+}
+
 // paidUnacked returns the bytes of the unacknowledged deliveries for which the connection pays. Mu is held.
 func (s *subscription) paidUnacked() int64 { return max(s.unackedBytes-freeUnacked, 0) }
 
@@ -27,10 +36,13 @@ func (s *subscription) countUnacked(bytes int64) {
 	if bytes < 0 {
 		s.conn.search.noteSettled()
 	}
-	before := s.paidUnacked()
-	if s.unackedBytes += bytes; s.room == nil || s.paidUnacked() == before {
+	before, units := s.paidUnacked(), s.unackedBytes/fewUnacked
+	s.unackedBytes += bytes
+	more := s.unackedBytes/fewUnacked - units
+	if s.room == nil || more == 0 && s.paidUnacked() == before {
 		return
 	}
+	s.conn.master.unacked.Add(more)
 	s.room.CountUnacked(before, s.paidUnacked())
 	if (bytes > 0 || s.room.Paused()) && s.reviewPause() {
 		s.conn.master.wg.Go(s.reopened) // in a new goroutine, because it takes Mu
@@ -39,7 +51,8 @@ func (s *subscription) countUnacked(bytes int64) {
 
 // reviewPause pauses or resumes the dispatch, and reports whether the caller must call reopened. Mu is held.
 func (s *subscription) reviewPause() (resumed bool) {
-	was, pauses := s.room.Paused(), s.paidUnacked() > 0 && !s.room.MayHold(s.paidUnacked())
+	unaffordable := s.paidUnacked() > 0 && !s.room.MayHold(s.paidUnacked())
+	was, pauses := s.room.Paused(), unaffordable || s.unackedBytes >= fewUnacked && s.conn.master.deliveriesEndangerNode()
 	if pauses != was {
 		s.room.Pause(pauses)
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 const (
@@ -13,12 +14,15 @@ const (
 	largeBody = 32 << 10
 	// maxReused is the largest buffer that is kept for the next frames.
 	maxReused = 4 << 20
+	// congestion is the size of the unwritten large bodies from which they delay the other frames noticeably.
+	congestion = 16 << 20
 )
 
 // A StreamWriter queues frames and writes them in batches. Queuing never blocks, so the callers must
 // limit their queued frames. A Writer is safe for concurrent use.
 type StreamWriter struct {
-	wake chan struct{}
+	wake      chan struct{}
+	unwritten atomic.Int64 // bytes of large bodies
 
 	mu      sync.Mutex
 	buf     []byte
@@ -57,6 +61,7 @@ func (w *StreamWriter) Add(typ byte, fields func([]byte) []byte, body []byte) {
 		w.buf = append(w.buf, body...)
 	} else {
 		w.large = append(w.large, largeFrame{len(w.buf), body})
+		w.unwritten.Add(int64(len(body)))
 	}
 }
 
@@ -66,6 +71,9 @@ func (w *StreamWriter) signal() {
 	default:
 	}
 }
+
+// Congested reports whether further large frames should wait for Flushed.
+func (w *StreamWriter) Congested() bool { return w.unwritten.Load() >= congestion }
 
 // Flushed returns a channel that is closed when the frames that are queued now have been written.
 // The channel is not closed if the writer ends first.
@@ -108,6 +116,9 @@ func (w *StreamWriter) Run(out io.Writer, before func() error) error {
 		}
 		if err := write(out, buf, large); err != nil {
 			return err
+		}
+		for _, f := range large {
+			w.unwritten.Add(-int64(len(f.body)))
 		}
 		if flushed != nil {
 			close(flushed)
