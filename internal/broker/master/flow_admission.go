@@ -2,13 +2,17 @@ package master
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
 
 // An admission limits the bytes in flight: proposals that the log has not applied, and messages
-// that have not reached their shard. Waiting senders are admitted in FIFO order, except in acquireInFlight. A connection
+// that have not reached their shard. Waiting senders are admitted in FIFO order. A connection
 // requests one message at a time, so no connection can starve the others.
+//
+// One message for many subscribers can keep the bytes above the limit for minutes, while its copies are spilled. Meanwhile,
+// the senders that throttle themselves pass the others. They wait again below the limit, or a large message would never get its turn.
 type admission struct {
 	limit int64
 
@@ -17,23 +21,46 @@ type admission struct {
 	mu      sync.Mutex
 	used    int64
 	waiters []*waiter
+	passers int // the waiters that may pass
 }
 
 type waiter struct {
-	n     int64
-	grant chan struct{}
+	n      int64
+	passes bool
+	grant  chan struct{}
+}
+
+// modestSend is the largest weight in bytes of a send that may pass the waiting ones.
+const modestSend = 16 << 10
+
+// acquireInFlight reserves the bytes of a connection's request. That may pass others if it is small, needs only the log,
+// and is alone in its pipeline.
+func (c *localConn) acquireInFlight(w requestWeight) error {
+	onlyLogged := w.logged == w.disk && !w.spills
+	return c.master.admission.enter(c.Ctx, w.inFlight, func() bool { return onlyLogged && w.inFlight <= modestSend && c.pipe.isEmpty() })
 }
 
 // acquire reserves n bytes, and blocks until they are available. A message larger than the limit is
 // admitted when nothing else is in flight.
 func (a *admission) acquire(ctx context.Context, n int64) error {
+	return a.enter(ctx, n, func() bool { return false })
+}
+
+// enter is acquire for a sender that may be allowed to pass.
+func (a *admission) enter(ctx context.Context, n int64, passes func() bool) error {
 	a.mu.Lock()
-	if a.acquireAtOnce(n) {
+	if len(a.waiters) == 0 && a.fits(n) {
+		a.used += n
 		a.mu.Unlock()
 		return nil
 	}
-	w := &waiter{n, make(chan struct{})}
-	a.waiters = append(a.waiters, w)
+	a.mu.Unlock()
+	w := &waiter{n, passes(), make(chan struct{})}
+	a.mu.Lock()
+	if a.waiters = append(a.waiters, w); w.passes {
+		a.passers++
+	}
+	a.serve()
 	a.mu.Unlock()
 	select {
 	case <-w.grant:
@@ -45,6 +72,7 @@ func (a *admission) acquire(ctx context.Context, n int64) error {
 	for i, o := range a.waiters {
 		if o == w {
 			a.waiters = append(a.waiters[:i], a.waiters[i+1:]...)
+			a.forget(w)
 			a.serve()
 			return ctx.Err()
 		}
@@ -52,39 +80,6 @@ func (a *admission) acquire(ctx context.Context, n int64) error {
 	a.used -= n // granted at the same moment
 	a.serve()
 	return ctx.Err()
-}
-
-// modestSend is the largest weight in bytes of a send that may overtake the waiting ones.
-const modestSend = 16 << 10
-
-// acquireInFlight reserves the bytes of a connection's request. A small request that only the log must handle does not
-// wait if the connection has nothing else in its pipeline. Its client throttles itself, and one message for many
-// subscribers may take minutes to spill.
-func (c *localConn) acquireInFlight(w requestWeight) error {
-	a := &c.master.admission
-	if a.tryAcquire(w.inFlight) {
-		return nil
-	}
-	if onlyLogged := w.logged == w.disk && !w.spills; onlyLogged && w.inFlight <= modestSend && c.pipe.isEmpty() {
-		a.take(w.inFlight)
-		return nil
-	}
-	return a.acquire(c.Ctx, w.inFlight)
-}
-
-// tryAcquire reserves n bytes if that needs no wait.
-func (a *admission) tryAcquire(n int64) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.acquireAtOnce(n)
-}
-
-func (a *admission) acquireAtOnce(n int64) bool {
-	ok := len(a.waiters) == 0 && a.fits(n)
-	if ok {
-		a.used += n
-	}
-	return ok
 }
 
 // awaitRoom waits until the bytes in flight are within the limit, or until ctx ends.
@@ -119,10 +114,28 @@ func (a *admission) release(n int64) {
 
 func (a *admission) serve() {
 	for len(a.waiters) > 0 && a.fits(a.waiters[0].n) {
-		w := a.waiters[0]
+		a.grant(a.waiters[0])
 		a.waiters = a.waiters[1:]
-		a.used += w.n
-		close(w.grant)
+	}
+	if a.passers > 0 && a.used > a.limit {
+		a.waiters = slices.DeleteFunc(a.waiters, func(w *waiter) bool {
+			if w.passes {
+				a.grant(w)
+			}
+			return w.passes
+		})
+	}
+}
+
+func (a *admission) grant(w *waiter) {
+	a.forget(w)
+	a.used += w.n
+	close(w.grant)
+}
+
+func (a *admission) forget(w *waiter) {
+	if w.passes {
+		a.passers--
 	}
 }
 

@@ -45,3 +45,26 @@ func TestModestSendPassesWaitingSends(t *testing.T) {
 		}
 	})
 }
+
+// Small sends that passed all the time would keep a message that is larger than the limit waiting.
+func TestModestSendWaitsWithinTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, granted := &admission{limit: 100}, make(chan int64, 2)
+		a.take(10)
+		for _, n := range []int64{200, 1} {
+			go func() {
+				if a.enter(t.Context(), n, func() bool { return n == 1 }) == nil {
+					granted <- n
+				}
+			}()
+			synctest.Wait()
+		}
+		if len(granted) > 0 {
+			t.Fatalf("%d bytes have passed", <-granted)
+		}
+		a.release(10)
+		if sum := <-granted + <-granted; sum != a.inFlight() {
+			t.Errorf("%d bytes were granted, and %d are in flight", sum, a.inFlight())
+		}
+	})
+}
