@@ -346,7 +346,9 @@ func TestEveryRefusedChangeIsAudited(t *testing.T) {
 	}
 	byRole := open(t, true).routes()
 	for _, a := range slices.Concat(byRole["operator"], byRole["admin"]) {
-		changes = append(changes, a.method+" "+a.path)
+		if !strings.Contains(a.path, "/consumed") { // these routes only read
+			changes = append(changes, a.method+" "+a.path)
+		}
 	}
 	if len(changes) < 30 {
 		t.Fatalf("only %d routes were found", len(changes))
