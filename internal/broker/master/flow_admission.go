@@ -21,7 +21,8 @@ type admission struct {
 	mu      sync.Mutex
 	used    int64
 	waiters []*waiter
-	passers int // the waiters that may pass
+	passers int   // the waiters that may pass
+	passed  int64 // all bytes that have passed since used was last within the limit
 }
 
 type waiter struct {
@@ -117,9 +118,13 @@ func (a *admission) serve() {
 		a.grant(a.waiters[0])
 		a.waiters = a.waiters[1:]
 	}
-	if a.passers > 0 && a.used > a.limit {
+	if a.used <= a.limit {
+		a.passed = 0
+	}
+	if a.passers > 0 && a.used-a.passed > a.limit { // many passers could otherwise keep used above the limit themselves
 		a.waiters = slices.DeleteFunc(a.waiters, func(w *waiter) bool {
 			if w.passes {
+				a.passed += w.n
 				a.grant(w)
 			}
 			return w.passes

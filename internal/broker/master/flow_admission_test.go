@@ -1,8 +1,10 @@
 package master
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker"
 )
@@ -65,6 +67,24 @@ func TestModestSendWaitsWithinTheLimit(t *testing.T) {
 		a.release(10)
 		if sum := <-granted + <-granted; sum != a.inFlight() {
 			t.Errorf("%d bytes were granted, and %d are in flight", sum, a.inFlight())
+		}
+	})
+}
+
+func TestPassersAloneCannotKeepOthersWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, passes := &admission{limit: 100}, func() bool { return true }
+		a.take(101)
+		for range 20 {
+			if err := a.enter(t.Context(), 10, passes); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a.release(101)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if a.enter(ctx, 10, passes) == nil {
+			t.Error("a send has passed, although only earlier passers are in flight")
 		}
 	})
 }
