@@ -183,7 +183,7 @@ func TestBackfillCopiesLargeBodiesWithinTheBudget(t *testing.T) {
 		a, m := r.connect("a"), persistent(topicNamed("t"), "m")
 		m.Body = make([]byte, backfillBytes)
 		a.send(m, nil)
-		for _, n := range []int{int((memory.Size() - r.usedMemory()) / 3), math.MaxInt} { // the pool and the overdraft
+		for _, n := range []int{int(memory.Size() / 5), math.MaxInt} { // the pool and the overdraft
 			other := memory.Hold(budget.Load, nil)
 			r.must(other.Resize(n))
 			time.AfterFunc(time.Second, other.Release)
