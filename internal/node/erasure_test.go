@@ -280,7 +280,7 @@ func (r *erasureRig) fill() {
 	}
 	c.do("SEND", bystander, "destination", "/queue/spilled", "persistent", "false")
 	eventually(r.t, "the spill has a marked message", func() bool {
-		master.spill.Sweep(time.Now()) // writes its tables
+		master.spill.Sweep(time.Now())                                                                    // writes its tables
 		paths, _ := residue.Find(master.disk, filepath.Join(master.cfg.Store.Dir, disk.SpillDir), marker) // fails while a table is written
 		return paths != nil
 	})
