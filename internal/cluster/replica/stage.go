@@ -61,6 +61,9 @@ func (s *stage) wake() {
 // step runs one round of a claimed stage. It returns the stage that the caller owns now, or nil.
 func (s *stage) step() *stage {
 	requests := s.due.Load()
+	if s.ending.Load() { // after the load, because a round must not use up the request of end
+		return s
+	}
 	first, second := s.round()
 	switch {
 	case s.due.Add(-requests) > 0:
@@ -81,11 +84,7 @@ func (s *stage) lend() {
 	if !s.claim() {
 		return
 	}
-	next := s
-	if !s.ending.Load() {
-		next = s.step()
-	}
-	if next != nil {
+	if next := s.step(); next != nil {
 		next.runnable <- next
 	}
 }

@@ -59,3 +59,14 @@ func TestStages(t *testing.T) {
 		}
 	})
 }
+
+// A worker may have passed its check of the stage just before the request to end arrives.
+func TestRoundDoesNotUseUpTheEnd(t *testing.T) {
+	s := &stage{round: func() (first, second *stage) { return nil, nil }}
+	s.claim()
+	s.ending.Store(true)
+	s.wake()
+	if s.step() != s {
+		t.Error("the stage is idle, so no worker will end it")
+	}
+}
