@@ -1,39 +1,8 @@
 import { el, to } from "../dom.js";
-import { get, Refused } from "../api.js";
 import { bytes, moment } from "../format.js";
+import { locate } from "../message_place.js";
 import { orMissing } from "../parts.js";
 import { typed } from "../values.js";
-
-/**
- * Finds a consumed message by its id and the time of its acknowledgement, which stay the same on every node.
- * @param {string[]} route of the list
- * @param {Record<string, string>} query
- * @param {string} time
- */
-async function findConsumed(route, query, time) {
-  const consumed = Date.parse(time);
-  for (let after = ""; consumed && after !== undefined; ) {
-    const page = await get(route, { ...query, from: time, until: new Date(consumed + 1).toISOString(), whole: true, after });
-    const found = page.items.find((m) => (m.id ?? "") === query.id);
-    if (found) return found;
-    after = page.next;
-  }
-  throw new Refused("The history does not have this message.", 404);
-}
-
-/**
- * Returns how to load a message, and the links to the lists that it belongs to.
- * @param {string[]} path of the view
- * @param {Record<string, string>} query has the client of a subscription, and the id of a consumed message
- * @returns {{load: () => Promise<any>, parents: [string, string][]}}
- */
-function locate([kind, name, place, time], { client = "", id = "" }) {
-  const parents = [[{ subscriptions: "Durable subscribers", bin: "Bin" }[kind] ?? "Queues", to([kind])], [kind === "bin" ? `entry ${name}` : name, to([kind, name], { client })]];
-  const [owner, query] = kind === "subscriptions" ? [["subscription"], { client, name }] : [[kind, name], {}];
-  if (kind === "scheduled") return { load: () => get([kind, "messages", name]), parents: [["Scheduled messages", to([kind])]] };
-  if (place !== "consumed") return { load: () => get([...owner, "messages", place], query), parents };
-  return { load: () => findConsumed([...owner, place], { ...query, id }, time), parents: [...parents, ["consumed messages", to([kind, name, place], { client })]] };
-}
 
 /** One message, with its body as text, JSON, XML or hex. */
 export default function message(path, query) {
