@@ -88,7 +88,7 @@ var Mutants = []Mutant{
 	{"forgetful", "a vote is sent before it is flushed",
 		skip("internal/cluster/replica/writer.go", "w.dirty = w.dirty || st.Term != old.Term || st.Vote != old.Vote")},
 	{"recycled", "a log segment is recycled while the store retains it",
-		[]Patch{{"internal/storage/wal/recycle.go", " || s.linked || ", " || s.linked && !PLANTED || "}}},
+		[]Patch{{"internal/storage/wal/recycle.go", " && !s.linked && ", " && (!s.linked || PLANTED) && "}}},
 	{"released", "retained log segments are removed before their release is durable",
 		before("internal/storage/store/retain_release.go", "return s.flushIndex(ctx, ix)\n", "return nil")},
 
