@@ -21,8 +21,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
+	"github.com/quorate/quorate/internal/base/platform"
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -117,6 +116,15 @@ func Load(dir string) (File, error) {
 
 // Save replaces the file in dir. Only the process's user can read it.
 func (s File) Save(dir string) error {
-	text, _ := json.Marshal(s) // cannot fail for numbers and strings
-	return disk.ReplaceSecret(vfs.Default, dir, FileName, append(text, '\n'), vfs.WriteCategoryUnspecified)
+	f, err := os.CreateTemp(dir, FileName+"-*"+disk.TempSuffix)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), filepath.Join(dir, FileName))
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return platform.Sync(dir)
 }
