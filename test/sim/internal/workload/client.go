@@ -78,7 +78,9 @@ func (c *client) read(conn *wire.Conn, host string) {
 		case conn != c.conn:
 			return
 		case err != nil:
-			if c.logf("is disconnected: %v", err); !c.fragile && c.Keeps(host) {
+			// While the broker still has the previous connection, it refuses the client id. With AMQP, it does so at the first durable link.
+			idInUse := strings.Contains(err.Error(), "had another connection when this one opened")
+			if c.logf("is disconnected: %v", err); !c.fragile && !idInUse && c.Keeps(host) {
 				c.Fail("%s has closed the connection of %s without a reason", host, c.name)
 			}
 			if c.parting != nil {
