@@ -35,7 +35,8 @@ func (n *Node) openHistory() {
 	}
 	n.history = history.Open(n.historyDir(), n.store, history.Options{
 		FS: n.env.FS, Retention: n.cfg.Usage.History, Now: n.env.Now, Logger: n.log, Filter: master.HistoryFilter, Peers: n.historyPeers,
-		Held: func() []history.Range { return master.ReplayInput(n.store) },
+		Held:     func() []history.Range { return master.ReplayInput(n.store) },
+		Isolated: func() bool { return n.replica.Status().Leader == 0 },
 	})
 }
 

@@ -63,13 +63,16 @@ func (h *History) Serve(ctx context.Context, conn io.ReadWriter) error {
 	return gob.NewEncoder(conn).Encode(p)
 }
 
-// awaitErasure waits until this node hides all that the asking node does. A query for remains returns no contents, and
-// does not wait, because the erasure that follows it would take a whole period from a silent node.
+// awaitErasure waits until this node hides all that the asking node does. A query for remains waits for its
+// last entry instead, because this node would otherwise leave out a consumed message as pending.
 func (h *History) awaitErasure(ctx context.Context, r *request) error {
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(lagTimeout))
 	defer cancel()
-	remains := r.Query != nil && r.Query.Remains
-	return await(ctx, func() bool { return remains || h.settled() >= r.Erased })
+	needed := r.Erased
+	if r.Query != nil && r.Query.Remains {
+		needed = r.Query.After.Through
+	}
+	return await(ctx, func() bool { return h.settled() >= needed })
 }
 
 func (p *Peer) ask(ctx context.Context, r request, answer any) error {

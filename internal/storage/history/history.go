@@ -23,6 +23,8 @@ type Options struct {
 	Filter func(*Query) (Filter, error)
 	// Held returns the entries that unfinished replays read. It may be nil.
 	Held func() []Range
+	// Isolated reports whether no master confirms the node's clock. It may be nil.
+	Isolated func() bool
 	// Peers returns the other members, reachable or not. It may be nil.
 	Peers func() []Peer
 }

@@ -70,7 +70,12 @@ func (a *agenda) isRegular(now int64) bool {
 	return max(now-a.Pruned, a.Pruned-now) >= prunePeriod.Milliseconds()
 }
 
+// needsPruning is false on an isolated node. With a wrong clock, it would take messages for expired that the other nodes
+// still show, and an erasure on this node would then not ask them.
 func (h *History) needsPruning() bool {
+	if h.o.Isolated != nil && h.o.Isolated() {
+		return false
+	}
 	a, now := h.currentAgenda(), h.now()
 	limit, _ := h.pruneLimit()
 	urgent := a.Due != 0 && a.Due < limit
