@@ -139,6 +139,7 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 		return s.applyForget(at, o)
 	case opLevel:
 		s.mu.level = max(s.mu.level, o.n)
+		s.level.Store(s.mu.level)
 		return Outcome{Index: at}
 	case opErase:
 		return s.applyErase(at, o.erasure)

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"slices"
+
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -54,6 +54,7 @@ type Spill struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
+	written   writtenBodies
 	unchecked atomic.Int64 // bytes appended since throttle last found the index within its limits
 	mu        struct {
 		sync.Mutex
@@ -74,7 +75,9 @@ type Spill struct {
 type spillList struct {
 	head  SpillPlace // the list has no message before this position
 	n     uint64
-	bytes int64
+	bytes int64 // a shared body counts in each of its lists
+
+	hasFiles bool // see bodyDir
 }
 
 // A SpillPlace is a position in a list. Positions are ordered by Lane, then Seq, then Sub. The zero
@@ -90,21 +93,17 @@ type Spilled struct {
 	Header, Body []byte
 }
 
-// spillKeyLen is the length of a message's key: key:8 lane:1 seq:8 sub:8, big-endian. The value is
-// two varints, the header and the first part of the body. The varints are the size of the remaining
-// parts and the size of the header. The key of a remaining part is the message's key and offset:8.
+// spillKeyLen is the length of a message's key: key:8 lane:1 seq:8 sub:8, big-endian. The value begins with the size of the
+// body's file, which is 0 without a file, and is otherwise followed by the file's number and checksum. Then come the size of
+// the header, the header, and a body that has no file. All numbers are varints.
 const spillKeyLen = 8 + 1 + 8 + 8
-
-// spillPartBytes is the largest part of a body. Pebble holds several copies of a value in each flush,
-// compaction and read, so its memory grows with the largest value.
-const spillPartBytes = 256 << 10
 
 func spillKey(key uint64, p SpillPlace) []byte {
 	b := append(binary.BigEndian.AppendUint64(make([]byte, 0, spillKeyLen+1), key), p.Lane)
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.Seq), p.Sub)
 }
 
-// afterSpillKey returns the end of the key range of the message at p and its parts.
+// afterSpillKey returns the end of the key range of the message  at p.
 func afterSpillKey(key uint64, p SpillPlace) []byte { return append(spillKey(key, p), 0xff) }
 
 func spillPlaceOf(k []byte) (SpillPlace, error) {
@@ -186,70 +185,47 @@ func (s *Spill) useLocked() (*index, error) {
 	return s.mu.ix, nil
 }
 
-// Append adds a message to a list at position p, which must be unused. The header and body are
-// copied.
+// Append adds a message to a list at position p, which must be unused. The caller must never change a body that it has
+// passed, because a further Append of the same memory shares the first one's file.
 func (s *Spill) Append(key uint64, p SpillPlace, header, body []byte) error {
-	first := body[:min(len(body), spillPartBytes)]
-	rest := body[len(first):]
-	v := make([]byte, 0, binary.MaxVarintLen64+stringLen(len(header))+len(first))
-	v = binary.AppendUvarint(binary.AppendUvarint(v, uint64(len(rest))), uint64(len(header)))
-	v = append(append(v, header...), first...)
-	size := int64(len(v) + len(rest))
-	if err := s.throttle(int64(len(v))); err != nil {
+	if err := s.append(key, p, header, body); err != nil {
 		return fmt.Errorf("spill: %w", err)
 	}
-	ix, l, err := s.reserve(key, p, size)
+	return nil
+}
+
+func (s *Spill) append(key uint64, p SpillPlace, header, body []byte) error {
+	size, inFile := spilledSize(len(header), len(body)), len(body) > maxInlineBody
+	indexed := size
+	if inFile {
+		indexed -= int64(len(body))
+	}
+	if err := s.throttle(indexed); err != nil {
+		return err
+	}
+	ix, l, err := s.reserve(key, p, size, inFile)
 	if err != nil {
-		return fmt.Errorf("spill: %w", err)
+		return err
 	}
 	defer ix.users.Done()
-	written, err := s.writeParts(ix, key, p, rest)
+	var file bodyFile
+	if inFile {
+		file, err = s.writeBody(ix, key, body)
+		body = nil
+	}
 	if err == nil {
-		err = ix.db.Set(spillKey(key, p), v, noSync) // last, so that Load finds only complete messages
-	}
-	if err != nil {
-		if written > 0 {
-			err = errors.Join(err, ix.db.DeleteRange(spillKey(key, p), afterSpillKey(key, p), noSync))
+		if err = ix.db.Set(spillKey(key, p), encodeSpilled(file, header, body), noSync); err != nil && inFile {
+			s.removeBodies(ix, key, file)
 		}
-		s.unreserve(key, l, size, written)
-		return fmt.Errorf("spill: %w", err)
 	}
-	return nil
-}
-
-// writeParts writes the parts of a body that follow the first part, and returns the bytes written.
-func (s *Spill) writeParts(ix *index, key uint64, p SpillPlace, rest []byte) (written int64, err error) {
-	for part := range slices.Chunk(rest, spillPartBytes) {
-		if err := s.throttle(int64(len(part))); err != nil {
-			return written, err
-		}
-		if err := s.checkCurrent(ix); err != nil { // throttle limits only the current index
-			return written, err
-		}
-		if err := ix.db.Set(binary.BigEndian.AppendUint64(spillKey(key, p), uint64(written)), part, noSync); err != nil {
-			return written, err
-		}
-		written += int64(len(part))
+	if err != nil && s.unreserve(key, l, size) {
+		s.endList(ix, key, l)
 	}
-	return written, nil
-}
-
-// checkCurrent returns an error if ix has failed or the spill is closed.
-func (s *Spill) checkCurrent(ix *index) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.resetIfFailedLocked()
-	switch {
-	case s.mu.closed:
-		return ErrClosed
-	case s.mu.ix != ix:
-		return errors.New("the temporary store failed during the write")
-	}
-	return nil
+	return err
 }
 
 // reserve counts a message that is about to be written to a list.
-func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillList, error) {
+func (s *Spill) reserve(key uint64, p SpillPlace, size int64, inFile bool) (*index, *spillList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetIfFailedLocked()
@@ -271,14 +247,15 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillLis
 	if p.Less(l.head) {
 		l.head = p
 	}
+	l.hasFiles = l.hasFiles || inFile
 	l.n++
 	l.bytes += size
 	s.mu.bytes += size
 	return ix, l, nil
 }
 
-// unreserve undoes reserve for a message that could not be written completely.
-func (s *Spill) unreserve(key uint64, l *spillList, size, written int64) {
+// unreserve undoes reserve for a message that could not be written. It reports whether that has ended the list.
+func (s *Spill) unreserve(key uint64, l *spillList, size int64) (ended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.lists[key] != l { // the index has failed and all of its lists were dropped
@@ -288,15 +265,15 @@ func (s *Spill) unreserve(key uint64, l *spillList, size, written int64) {
 				delete(s.mu.lost, key)
 			}
 		}
-		return
+		return false
 	}
 	l.n--
 	l.bytes -= size
-	s.mu.bytes -= size - written
-	s.freeLocked(written)
+	s.mu.bytes -= size
 	if l.n == 0 {
 		delete(s.mu.lists, key)
 	}
+	return l.n == 0
 }
 
 // Usage returns the total size of the spilled messages in bytes.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 )
@@ -48,7 +49,7 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 	if after.Less(l.head) {
 		lo = spillKey(key, l.head)
 	}
-	out, err := readSpilled(ix, lo, afterSpillList(key), n, maxBytes)
+	out, err := s.read(ix, key, lo, n, maxBytes)
 	if err != nil {
 		s.discard(ix, err)
 		if lost := s.takeLost(key); lost != nil {
@@ -62,52 +63,67 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 // afterSpillList returns the end of a list's key range.
 func afterSpillList(key uint64) []byte { return after(binary.BigEndian.AppendUint64(nil, key)) }
 
-// readSpilled reads the messages in a key range, within the limits of Load.
-func readSpilled(ix *index, lo, hi []byte, n, maxBytes int) (out []Spilled, err error) {
-	size, missing := 0, 0 // missing counts the unread bytes of the last body
-	err = scan(ix.db, lo, hi, func(k, v []byte) error {
-		if len(k) > spillKeyLen {
-			if missing > 0 { // otherwise the part belongs to a concurrent Append
-				m := &out[len(out)-1]
-				m.Body, missing = append(m.Body, v...), missing-len(v)
-			}
-			return nil
+// read reads the messages of a list from the key lo on, within the limits of Load.
+func (s *Spill) read(ix *index, key uint64, lo []byte, n, maxBytes int) (out []Spilled, err error) {
+	var size int64
+	err = scan(ix.db, lo, afterSpillList(key), func(k, v []byte) error {
+		value, err := decodeSpilled(v)
+		if err != nil {
+			return err
 		}
-		rest, first := splitSpilled(v)
-		if size += len(v) + rest; missing != 0 || len(out) == n || len(out) > 0 && size > maxBytes {
+		if size += value.size(); len(out) == n || len(out) > 0 && size > int64(maxBytes) {
 			return errStopScan
 		}
-		m, err := decodeSpilled(k, first, rest)
-		out, missing = append(out, m), rest
+		m := Spilled{Header: slices.Clone(value.header), Body: slices.Clone(value.body)} // the body outlives the encoded header
+		if m.Place, err = spillPlaceOf(k); err == nil && value.file.size > 0 {
+			m.Body, err = s.readBody(ix, key, value.file)
+		}
+		if errors.Is(err, fs.ErrNotExist) && wasRemoved(ix, k) {
+			return nil
+		}
+		out = append(out, m)
 		return err
 	})
 	if err != nil && !errors.Is(err, errStopScan) {
 		return nil, err
 	}
-	if missing != 0 {
-		return nil, fmt.Errorf("%w: a spilled body lacks %d bytes", ErrCorrupt, missing)
-	}
 	return out, nil
 }
 
-// splitSpilled splits the value of a message into the size of its remaining parts, and the bytes after that size.
-func splitSpilled(v []byte) (rest int, first []byte) {
-	size, n := binary.Uvarint(v)
-	if n <= 0 || size > math.MaxInt32 {
-		return 0, nil // decodeSpilled reports the damage
-	}
-	return int(size), v[n:]
+// wasRemoved reports whether a concurrent call has removed the message with the key k.
+func wasRemoved(ix *index, k []byte) bool {
+	return scan(ix.db, k, append(slices.Clone(k), 0), func(_, _ []byte) error { return errStopScan }) == nil
 }
 
-// decodeSpilled returns a message whose body has capacity for rest more bytes.
-func decodeSpilled(k, v []byte, rest int) (m Spilled, err error) {
-	if m.Place, err = spillPlaceOf(k); err != nil {
-		return m, err
+// A spilledValue is what the index has about a message; see spillKeyLen.
+type spilledValue struct {
+	file         bodyFile
+	header, body []byte
+}
+
+// spilledSize returns the bytes with which a message counts against the limit.
+func spilledSize(header, body int) int64 { return int64(1 + stringLen(header) + body) }
+
+func (v *spilledValue) size() int64 { return spilledSize(len(v.header), len(v.body)+v.file.size) }
+
+func encodeSpilled(f bodyFile, header, body []byte) []byte {
+	v := binary.AppendUvarint(make([]byte, 0, 4*binary.MaxVarintLen64+len(header)+len(body)), uint64(f.size))
+	if f.size > 0 {
+		v = binary.AppendUvarint(binary.AppendUvarint(v, f.number), uint64(f.checksum))
 	}
-	r := newReader(v)
-	m.Header = slices.Clone(r.bytes(len(v)))
-	m.Body = append(make([]byte, 0, len(r.B)+rest), r.B...) // a separate copy, because the body outlives the encoded header
-	return m, r.err()
+	return append(append(binary.AppendUvarint(v, uint64(len(header))), header...), body...)
+}
+
+func decodeSpilled(b []byte) (v spilledValue, err error) {
+	r := newReader(b)
+	if size := r.Uvarint(); size > math.MaxInt32 {
+		return v, fmt.Errorf("%w: spilled body of %d bytes", ErrCorrupt, size)
+	} else if size > 0 {
+		v.file = bodyFile{size: int(size), number: r.Uvarint(), checksum: uint32(r.Uvarint())}
+	}
+	v.header = r.bytes(len(b))
+	v.body = r.B
+	return v, r.err()
 }
 
 // Remove removes messages from a list and ignores positions without a message. It sorts places in
@@ -123,14 +139,18 @@ func (s *Spill) Remove(key uint64, places ...SpillPlace) error {
 	}
 	c := spillRemoval{key: key, head: l.head}
 	if ix != nil {
+		defer ix.users.Done()
 		slices.SortFunc(places, comparePlaces)
-		if err = c.remove(ix, places); err != nil {
+		switch err := c.remove(ix, places); {
+		case isShortage(err):
+			return fmt.Errorf("spill: %w", err)
+		case err != nil:
 			s.discard(ix, err)
+		case c.n == l.n:
+			s.endList(ix, key, &l)
+		default:
+			s.removeBodies(ix, key, c.files...)
 		}
-		ix.users.Done()
-	}
-	if isShortage(err) {
-		return fmt.Errorf("spill: %w", err)
 	}
 	s.removed(key, &c, uint64(len(places)))
 	return nil
@@ -170,7 +190,9 @@ func (s *Spill) removed(key uint64, c *spillRemoval, requested uint64) {
 func (s *Spill) Drop(key uint64) error {
 	ix, l, err := s.use(key)
 	if err == nil && ix != nil {
-		err = ix.db.DeleteRange(spillKey(key, l.head), afterSpillList(key), noSync)
+		if err = ix.db.DeleteRange(spillKey(key, l.head), afterSpillList(key), noSync); err == nil {
+			s.endList(ix, key, &l)
+		}
 		ix.users.Done()
 	}
 	if err != nil {

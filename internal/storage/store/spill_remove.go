@@ -17,7 +17,7 @@ type spillRemoval struct {
 	front SpillPlace // position of the first message
 	b     *pebble.Batch
 	short []SpillPlace // positions in the current run, as long as it is short
-	parts bool         // a body in the current run has several parts
+	files []bodyFile   // of all deleted messages
 	first SpillPlace
 	last  SpillPlace
 	err   error
@@ -70,9 +70,12 @@ func (c *spillRemoval) pick(it iterator, places []SpillPlace) error {
 func (c *spillRemoval) take(it iterator, p SpillPlace) bool {
 	v, err := it.ValueAndErr()
 	c.err = errors.Join(c.err, err)
-	rest, _ := splitSpilled(v)
+	value, err := decodeSpilled(v)
+	if c.err = errors.Join(c.err, err); value.file.size > 0 {
+		c.files = append(c.files, value.file)
+	}
 	c.n++
-	c.bytes += int64(len(v) + rest)
+	c.bytes += value.size()
 	if c.last == (SpillPlace{}) {
 		c.first = p
 	}
@@ -80,11 +83,7 @@ func (c *spillRemoval) take(it iterator, p SpillPlace) bool {
 	if len(c.short) <= shortRun {
 		c.short = append(c.short, p)
 	}
-	if rest == 0 {
-		return it.Next()
-	}
-	c.parts = true
-	return it.SeekGE(afterSpillKey(c.key, p))
+	return it.Next()
 }
 
 // endRun deletes the current run. A short run is deleted key by key, because a range deletion slows
@@ -93,7 +92,7 @@ func (c *spillRemoval) endRun() {
 	if c.last == (SpillPlace{}) {
 		return
 	}
-	if len(c.short) <= shortRun && !c.parts {
+	if len(c.short) <= shortRun {
 		for _, p := range c.short {
 			c.err = errors.Join(c.err, c.b.Delete(spillKey(c.key, p), nil))
 		}
@@ -103,5 +102,5 @@ func (c *spillRemoval) endRun() {
 	if c.first == c.front {
 		c.head = c.last
 	}
-	c.short, c.parts, c.first, c.last = c.short[:0], false, SpillPlace{}, SpillPlace{}
+	c.short, c.first, c.last = c.short[:0], SpillPlace{}, SpillPlace{}
 }

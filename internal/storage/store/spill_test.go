@@ -310,37 +310,38 @@ func TestReclaimWithoutIndex(t *testing.T) {
 	}
 }
 
-// spillValues returns the number of values in the index, and the size of the largest.
-func spillValues(t *testing.T, s *Spill) (n, largest int) {
-	t.Helper()
-	if err := scan(s.mu.ix.db, nil, nil, func(_, v []byte) error {
-		n, largest = n+1, max(largest, len(v))
-		return nil
-	}); err != nil {
-		t.Fatal(err)
+// bodyFiles returns the number of large bodies in the lists of a spill.
+func bodyFiles(s *Spill, keys ...uint64) (n int) {
+	for _, key := range keys {
+		names, _ := s.o.FS.List(s.bodyDir(s.mu.ix, key)) // a list without such bodies has no directory
+		n += len(names)
 	}
-	return n, largest
+	return n
 }
 
-func TestSpillWritesLargeBodiesInParts(t *testing.T) {
-	const part = 256 << 10
-	s := openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
-	body := make([]byte, 9*part)
+func noisyBody(size int) []byte {
+	body := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
-	sizes := []uint64{1, part, part + 1, 2 * part, 2*part + 1, 9 * part}
+	return body
+}
+
+func TestSpillKeepsLargeBodiesInFiles(t *testing.T) {
+	const inline = maxInlineBody
+	s, body := openTestSpill(t, SpillOptions{FS: vfs.NewMem()}), noisyBody(9*inline)
+	sizes := []uint64{1, inline, inline + 1, 2 * inline, 2*inline + 1, 9 * inline}
 	for _, n := range sizes {
 		if err := s.Append(1, SpillPlace{Seq: n}, []byte("h"), body[:n]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, largest := spillValues(t, s); largest > part+100 {
-		t.Errorf("a value has %d bytes", largest)
-	}
-	if got, err := s.Load(1, SpillPlace{Seq: part + 1}, 9, 3*part); len(got) != 1 {
+	if got, err := s.Load(1, SpillPlace{Seq: inline + 1}, 9, 3*inline); len(got) != 1 {
 		t.Errorf("got %d messages, but only one is within maxBytes: %v", len(got), err)
 	}
-	for _, i := range []int{3, 0, 0, 0, 1, 0} {
-		got, err := s.Load(1, SpillPlace{}, 9, 99*part)
+	for step, i := range []int{3, 0, 0, 0, 1, 0} {
+		if got, want := bodyFiles(s, 1), []int{4, 3, 3, 3, 2, 1}[step]; got != want {
+			t.Errorf("the bodies of sizes %v have %d files, want %d", sizes, got, want)
+		}
+		got, err := s.Load(1, SpillPlace{}, 9, 99*inline)
 		if !slices.EqualFunc(got, sizes, func(m Spilled, n uint64) bool { return bytes.Equal(m.Body, body[:n]) }) {
 			t.Fatalf("the bodies of sizes %v have changed: %v", sizes, err)
 		}
@@ -350,47 +351,100 @@ func TestSpillWritesLargeBodiesInParts(t *testing.T) {
 		}
 		sizes = slices.Delete(sizes, i, i+1)
 	}
-	if n, _ := spillValues(t, s); n != 0 {
-		t.Errorf("%d values are left", n)
+	if n := bodyFiles(s, 1); n != 0 || s.Usage() != 0 {
+		t.Errorf("%d files and %d bytes are left", n, s.Usage())
 	}
 }
 
-// A partly written message is invisible. After a disk error, it is neither kept nor counted as lost.
-func TestSpillDiskFailsBetweenParts(t *testing.T) {
-	for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
-		t.Run(cause.Error(), func(t *testing.T) {
-			disk, throttled := &badDisk{}, make(chan struct{})
-			slow := errorfs.Wrap(disk.fs(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-				if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
-					<-throttled
-				}
-				return nil
-			}))
-			var s *Spill
-			fail := sync.OnceFunc(func() {
-				if n, err := s.count(1); n != 1 || err != nil {
-					t.Errorf("%d messages during the write: %v", n, err)
-				}
-				disk.fail(cause)
-				close(throttled)
-			})
-			s = openTestSpill(t, SpillOptions{FS: slow, Memory: 80 << 20, throttled: fail})
-			defer disk.repair()
-			defer fail()
-			if err := s.Append(1, SpillPlace{Seq: 2}, nil, nil); err != nil {
-				t.Fatal(err)
-			}
-			used := s.Usage()
-			if s.Append(1, SpillPlace{Seq: 1}, nil, make([]byte, 32<<20)) == nil {
-				t.Fatal("the message was accepted")
-			}
-			if errors.Is(cause, syscall.ENOSPC) {
-				if n, _ := spillValues(t, s); n != 1 || s.Usage() != used {
-					t.Errorf("%d values and %d bytes are left", n, s.Usage())
-				}
-			} else if lost := s.takeLost(1); lost == nil || lost.Messages != 1 || lost.Bytes != used {
-				t.Errorf("got %v, want one lost message", lost)
-			}
-		})
+func TestSpillWritesASharedBodyOnce(t *testing.T) {
+	var written int
+	var linkErr error
+	s := openTestSpill(t, SpillOptions{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		switch {
+		case !strings.Contains(op.Path, "bodies"):
+		case op.Kind == errorfs.OpCreate:
+			written++
+		case op.Kind == errorfs.OpLink:
+			return linkErr
+		}
+		return nil
+	}))})
+	body := noisyBody(2 * maxInlineBody)
+	add := func(key uint64, wantWritten int) {
+		t.Helper()
+		if err := s.Append(key, SpillPlace{Seq: 1}, nil, body); err != nil || written != wantWritten {
+			t.Fatalf("list %d: the body was written %d times, want %d: %v", key, written, wantWritten, err)
+		}
 	}
+	drop := func(key uint64) {
+		t.Helper()
+		if err := s.Drop(key); err != nil || bodyFiles(s, key) != 0 {
+			t.Fatalf("list %d keeps %d files: %v", key, bodyFiles(s, key), err)
+		}
+	}
+	add(1, 1)
+	add(2, 1)
+	drop(1)
+	add(3, 1)
+	add(4, 1)
+	drop(4)
+	add(5, 2) // the latest file is gone
+	linkErr = syscall.EMLINK
+	add(6, 3)
+	for _, key := range []uint64{2, 3, 5, 6} {
+		if got, err := s.Load(key, SpillPlace{}, 1, 1); len(got) != 1 || !bytes.Equal(got[0].Body, body) {
+			t.Errorf("list %d has another body: %v", key, err)
+		}
+	}
+}
+
+// A body that cannot be written leaves nothing behind, and costs no other message.
+func TestSpillCannotWriteABody(t *testing.T) {
+	for cause, want := range map[error]error{syscall.ENOSPC: ErrSpillFull, syscall.EIO: syscall.EIO} {
+		s := openTestSpill(t, SpillOptions{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, "bodies") {
+				return cause
+			}
+			return nil
+		}))})
+		if err := s.Append(1, SpillPlace{Seq: 2}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		used := s.Usage()
+		if err := s.Append(1, SpillPlace{Seq: 1}, nil, noisyBody(2*maxInlineBody)); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+		if n, err := s.count(1); n != 1 || s.Usage() != used || bodyFiles(s, 1) != 0 {
+			t.Errorf("%v: %d messages, %d bytes and %d files are left: %v", cause, n, s.Usage(), bodyFiles(s, 1), err)
+		}
+	}
+}
+
+func TestSpillDetectsADamagedBody(t *testing.T) {
+	s, body := openTestSpill(t, SpillOptions{FS: vfs.NewMem()}), noisyBody(2*maxInlineBody)
+	if err := s.Append(1, SpillPlace{Seq: 1}, nil, body); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.createBody(s.bodyPath(s.mu.ix, 1, bodyFile{number: 1}), make([]byte, len(body))); err != nil {
+		t.Fatal(err)
+	}
+	_, err := s.Load(1, SpillPlace{}, 1, 1)
+	if lost, ok := errors.AsType[*SpillLostError](err); !ok || lost.Messages != 1 || !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want the loss of one damaged message", err)
+	}
+}
+
+func FuzzSpilledValue(f *testing.F) {
+	f.Add(encodeSpilled(bodyFile{}, []byte("header"), []byte("body")))
+	f.Add(encodeSpilled(bodyFile{1, 2, 3}, []byte("header"), nil))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		v, err := decodeSpilled(b)
+		if err != nil {
+			return
+		}
+		again, err := decodeSpilled(encodeSpilled(v.file, v.header, v.body))
+		if err != nil || again.file != v.file || !bytes.Equal(again.header, v.header) || !bytes.Equal(again.body, v.body) {
+			t.Errorf("%+v has become %+v: %v", v, again, err)
+		}
+	})
 }

@@ -47,6 +47,7 @@ type Store struct {
 	once         sync.Once
 	counter      atomic.Uint64 // numbers uploads and staged transactions
 	low          atomic.Uint64 // see Low; written with mu held
+	level        atomic.Uint64 // a copy of mu.level, so that a proposal does not wait for the entry that is being applied
 	sweepTo      atomic.Uint64 // see Sweep
 
 	applying sync.Mutex        // held while an entry's batch is applied or a generation closes
@@ -190,6 +191,7 @@ func (s *Store) openCurrent(o Options) error {
 func (s *Store) setIndexLocked(ix *index, st state) {
 	s.mu.state, s.mu.ix = st, ix
 	s.low.Store(uint64(st.applied))
+	s.level.Store(st.level)
 	s.mu.active, s.mu.closing = newGeneration(1, &st.sentIDs), nil
 	s.mu.epoch++
 	s.mu.overcount = 0
@@ -280,9 +282,7 @@ func (s *Store) Low() wal.Index { return wal.Index(s.low.Load()) }
 
 // Level returns the format level that the log has recorded; see Batch.Level.
 func (s *Store) Level() uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return max(s.mu.level, baseVersion)
+	return max(s.level.Load(), baseVersion)
 }
 
 // TermIndex returns the log index of the last term record. A message enqueued before that index
