@@ -42,7 +42,7 @@ func TestRefusal(t *testing.T) {
 		{"producers of the broker", limits.Producers, "maxProducers", openWireCommands(10_000, openWireProducer)},
 		{"temporary destinations of a connection", 10_000, "temporary destinations", openWireCommands(never, temporaryQueue)},
 		{"destinations", limits.Destinations, "maxDestinations", openWireCommands(10_000, temporaryQueue)},
-		{"queues with a message", limits.Destinations, "maxDestinations", stompFrames(never, "SEND", "persistent:false", "destination:/queue/q.#")},
+		{"queues with a message", limits.Destinations, "broker.memory", stompFrames(never, "SEND", "persistent:false", "destination:/queue/q.#")},
 		{"destinations with long names", limits.Destinations / 17, "maxDestinations", stompFrames(never, "SEND", "persistent:false", "destination:/queue/#"+longName)},
 		{"OpenWire sessions", limits.BaseMemory * 3 / 4 / limits.StateBytes, "sessions", openWireCommands(never, openWireSession)},
 		{"AMQP sessions", 1 << 15, "channel.max", amqpSenders(1, never)},

@@ -347,3 +347,21 @@ func TestFanOutLeavesRoom(t *testing.T) {
 		}
 	})
 }
+
+func TestQueueWithoutAConsumerPaysForItsMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := budgetRig(t, 64<<20), queueNamed("q")
+		c, objects := r.connect("c"), r.resources().objects
+		c.send(persistent(q, "stored"), nil)
+		synctest.Wait()
+		before := objects.bytes.Load()
+		c.send(volatileMessage(q, "in memory"), nil)
+		if synctest.Wait(); objects.bytes.Load() != before+limits.MachineBytes {
+			t.Errorf("the objects have grown by %d bytes, want %d", objects.bytes.Load()-before, limits.MachineBytes)
+		}
+		c.subscribe(broker.Spec{Destination: q, Prefetch: 1})
+		if synctest.Wait(); objects.bytes.Load() != before {
+			t.Errorf("with a consumer, the objects have grown by %d bytes", objects.bytes.Load()-before)
+		}
+	})
+}

@@ -29,7 +29,6 @@ type mailbox struct {
 	dest     message.Destination
 	durable  *store.Subscription // set for a durable subscription
 	aliased  string              // the topics of a durable subscription that has an alias; see withAlias
-	wildcard bool                // the durable subscription has a pattern or a list of topics
 	owner    *ownership          // set for a temporary queue
 	shard    *shard
 	stats    counters
@@ -59,11 +58,13 @@ type mailbox struct {
 	released   atomic.Int64 // number of idle machines that were released; see place
 
 	policyCache policyCache // see policy
+	wildcard    bool        // the durable subscription has a pattern or a list of topics
 	prioritized bool        // Policy.Prioritized when the mailbox was created; see PriorityError
 
-	charge        charge
-	sourcesMu     sync.Mutex   // held while sources is replaced
-	closedSources atomic.Int32 // number of closed sources that are still in the list
+	charge         charge
+	sourcesMu      sync.Mutex   // held while sources is replaced
+	closedSources  atomic.Int32 // number of closed sources that are still in the list
+	noLocalChanged atomic.Bool  // see Subscription.SetNoLocal
 
 	backfilled  chan struct{} // closed when the backfill has ended; nil if there was none
 	backfillErr error         // why the subscription was refused; valid when backfilled is closed
@@ -74,6 +75,8 @@ type mailbox struct {
 	machine      *queue.Machine
 	tail         uint64 // highest Seq in an arrival event; the store may be ahead
 	dirty        bool
+	gated        bool         // the mailbox is in shard.gated
+	paysMachine  bool         // see chargeMachine
 	backlogged   bool         // as last counted in the pool
 	sharersLog   uint8        // base-2 logarithm; see setSharers
 	lowWindow    int          // see memoryPool.lowWindow
@@ -96,8 +99,6 @@ type mailbox struct {
 	pendingMoves int           // messages whose move out of the mailbox has not completed
 	deferred     []request     // page reads that wait until pendingMoves has dropped
 
-	gated bool // the mailbox is in shard.gated
-
 	lastTopic      *topic // caches the lookup of topicCounters
 	lastGeneration uint64 // of the registry at that lookup
 
@@ -109,7 +110,6 @@ type mailbox struct {
 	afterEmptyPull atomic.Uint64 // the first sequence number after the last empty pull; 0: none
 	retryGate      retryGate
 	bridgeReach    atomic.Pointer[bridgeReach] // nil unless a bridge to Quorate was the last consumer in this term
-	noLocalChanged atomic.Bool                 // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string]      // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
 
 	volatileConsumed timeSpan // when consumers have acknowledged non-persistent messages in this term

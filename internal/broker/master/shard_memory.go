@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/ledger"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/broker/queue"
@@ -16,6 +17,19 @@ func (s *shard) account(box *mailbox) {
 	s.setUsage(box, box.machine.Bytes(), box.machine.Backlogged())
 	box.stats.memory.Store(int64(box.bytes))
 	box.countGroups(box.machine.GroupBytes())
+	box.chargeMachine(box.stats.volatile.Load() > 0 && box.stats.consumers.Load() == 0)
+}
+
+// chargeMachine sets whether the mailbox pays for its machine. A consumer's charge includes one, but
+// non-persistent messages keep a machine without any consumer.
+func (b *mailbox) chargeMachine(pays bool) {
+	switch objects := b.shard.master.registry.resources.objects; {
+	case pays && !b.paysMachine:
+		objects.add(limits.MachineBytes)
+	case b.paysMachine && !pays:
+		objects.add(-limits.MachineBytes)
+	}
+	b.paysMachine = pays
 }
 
 func (s *shard) setUsage(box *mailbox, bytes int, backlogged bool) {
@@ -118,6 +132,7 @@ func (s *shard) releaseIdle() {
 		if box.machine.Idle() && !box.dirty && !box.hasRequests() {
 			box.countGroups(0)
 			s.setUsage(box, 0, false)
+			box.chargeMachine(false)
 			box.machine = nil
 			box.released.Add(1)
 			delete(s.boxes, box)
@@ -233,6 +248,7 @@ func (s *shard) forget(box *mailbox, reason ledger.Reason) {
 		return
 	}
 	s.setUsage(box, 0, false)
+	box.chargeMachine(false)
 	box.endUnusedTurns()
 	if box.binned.Load() {
 		box.markSeen(box.machine.Returned())
