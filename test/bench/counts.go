@@ -12,9 +12,12 @@ import (
 	"time"
 )
 
-// nodeCounts holds the events of one node: log flushes, context switches, and then one number for each
+// nodeCounts holds the events of one node: the ownCounts, context switches, and then one number for each
 // of syscallGroups if system calls are counted. These counts vary much less between rounds than rates.
 type nodeCounts []float64
+
+// ownCounts are the titles of the counts that a node reports itself.
+var ownCounts = []string{"log flushes", "allocations", "allocated bytes"}
 
 // A counting is the state of a Quorate cluster at the start of a measurement. A nil counting counts
 // nothing.
@@ -39,11 +42,11 @@ func beginCounting(s system) *counting {
 		}
 	}
 	// The kernel's counts are read last here and first in end, so that they exclude the requests for metrics.
-	flushes, err := c.flushes()
+	own, err := c.ownCounts()
 	c.err = errors.Join(c.err, err)
 	c.before = c.kernelCounts()
-	for i, n := range flushes {
-		c.before[i][0] = n
+	for i, counts := range own {
+		copy(c.before[i], counts)
 	}
 	return c
 }
@@ -54,12 +57,12 @@ func (c *counting) end(operations int64) ([]nodeCounts, error) {
 		return nil, nil
 	}
 	after := c.kernelCounts()
-	flushes, err := c.flushes()
+	own, err := c.ownCounts()
 	if err := errors.Join(c.err, err); err != nil {
 		return nil, fmt.Errorf("count the events of the nodes: %w", err)
 	}
 	for i, counts := range after {
-		counts[0] = flushes[i]
+		copy(counts, own[i])
 		for k := range counts {
 			counts[k] = (counts[k] - c.before[i][k]) / float64(operations)
 		}
@@ -67,10 +70,10 @@ func (c *counting) end(operations int64) ([]nodeCounts, error) {
 	return after, nil
 }
 
-// kernelCounts returns the current counts without the flushes. It records an error in c.err.
+// kernelCounts returns the current counts without the ownCounts. It records an error in c.err.
 func (c *counting) kernelCounts() (all []nodeCounts) {
 	for _, i := range c.nodes {
-		counts := nodeCounts{0, contextSwitches(c.q.Pids()[i])}
+		counts := append(make(nodeCounts, len(ownCounts)), contextSwitches(c.q.Pids()[i]))
 		if len(c.q.syscalls) > 0 {
 			calls, err := c.q.syscalls[i].read()
 			counts, c.err = append(counts, calls...), errors.Join(c.err, err)
@@ -80,15 +83,31 @@ func (c *counting) kernelCounts() (all []nodeCounts) {
 	return all
 }
 
-func (c *counting) flushes() (all []float64, err error) {
+func (c *counting) ownCounts() (all []nodeCounts, err error) {
 	for _, i := range c.nodes {
-		n, err := readMetric(c.q.console[i], "quorate_log_flush_seconds_count")
+		flushes, err := readMetric(c.q.console[i], "quorate_log_flush_seconds_count")
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, n)
+		profile, err := c.q.debug(i, "allocs?debug=1")
+		if err != nil {
+			return nil, err
+		}
+		objects, err1 := memoryStatistic(profile, "Mallocs")
+		bytes, err2 := memoryStatistic(profile, "TotalAlloc")
+		if err := errors.Join(err1, err2); err != nil {
+			return nil, err
+		}
+		all = append(all, nodeCounts{flushes, objects, bytes})
 	}
 	return all, nil
+}
+
+// memoryStatistic returns a field of runtime.MemStats from the text form of a heap profile.
+func memoryStatistic(profile []byte, name string) (float64, error) {
+	_, rest, _ := strings.Cut(string(profile), "\n# "+name+" = ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return strconv.ParseFloat(value, 64)
 }
 
 // readMetric returns the first sample of a metric from a node's console.
@@ -138,7 +157,7 @@ func contextSwitches(pid int) (sum float64) {
 
 // countsTable prints the medians of the counts per operation, if there are any.
 func countsTable(w io.Writer, all []result) {
-	rows := [][]string{{"workload", "per operation: master / slave", "log flushes", "context switches"}}
+	rows := [][]string{slices.Concat([]string{"workload", "per operation: master / slave"}, ownCounts, []string{"context switches"})}
 	for _, group := range syscallGroups {
 		rows[0] = append(rows[0], group.title)
 	}

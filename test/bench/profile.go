@@ -90,12 +90,17 @@ func nodes(s system) *quorate {
 // profile returns a CPU profile of node i. The profile lasts at least a second longer than the send
 // time, so that it includes the deferred work.
 func (q *quorate) profile(i int, send time.Duration) ([]byte, error) {
+	return q.debug(i, fmt.Sprintf("profile?seconds=%.0f", math.Ceil(send.Seconds())+1))
+}
+
+// debug returns one of the profiles of node i.
+func (q *quorate) debug(i int, profile string) ([]byte, error) {
 	socket := filepath.Join(q.dir, fmt.Sprintf("n%d", i), "quorate.sock")
 	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	}}}
 	defer client.CloseIdleConnections()
-	r, err := client.Get(fmt.Sprintf("http://node/debug/pprof/profile?seconds=%.0f", math.Ceil(send.Seconds())+1))
+	r, err := client.Get("http://node/debug/pprof/" + profile)
 	if err != nil {
 		return nil, err
 	}
