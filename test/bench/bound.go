@@ -18,14 +18,14 @@ const boundID = "bound"
 const errOnlyB = unsupportedError("runs only workload b with 1 KiB")
 
 // A bound measures the lower bound of the latency in workload b. It consists of three processes that
-// only forward, write and flush each message (see bound_node.go).
+// only encrypt, forward, write and flush each message (see bound_node.go).
 type bound struct {
 	processes
 	files []string
 	conn  net.Conn // to the leader
 }
 
-func (b *bound) Name() string { return "Lower bound: forward, write, flush" }
+func (b *bound) Name() string { return "Lower bound" }
 
 func (b *bound) Start(dir string) error {
 	self, err := os.Executable()
@@ -63,11 +63,11 @@ func (b *bound) Stop() {
 }
 
 // run measures workload b. It can be called once after Start.
-func (b *bound) run(work string, l load) ([]result, error) {
-	if work != "b" || l.size != boundSize {
+func (b *bound) run(w workload, l load) ([]result, error) {
+	if w.name != "b" || l.size != boundSize {
 		return nil, errOnlyB
 	}
-	m := beginMeasurement(b, work, l)
+	m := beginMeasurement(b, w.name, l)
 	sent, err := b.send(newQuota(l.time, 0), &m.lat)
 	rs, err := m.end(int64(len(sent)), int64(len(sent)), err)
 	if err == nil {

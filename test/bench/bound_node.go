@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"log"
@@ -33,20 +34,25 @@ func runAsBoundNode() {
 }
 
 // serveBound prepares the file and the connections, and then replicates the messages of one client.
-// The client of a follower is the leader.
+// The client of a follower is the leader, which encrypts the messages with TLS. The confirmations contain
+// no data and bypass TLS, so that the leader can poll the sockets for them.
 func serveBound(path, addr string, followerAddrs []string) error {
 	file, err := createZeroFilled(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	var followers []socket
+	var followers []follower
 	for _, a := range followerAddrs {
 		s, err := blockingSocket(dialWhenUp(a))
 		if err != nil {
 			return err
 		}
-		followers = append(followers, s)
+		f := follower{s, tls.Client(s, clientTLS)}
+		if err := f.messages.Handshake(); err != nil {
+			return err
+		}
+		followers = append(followers, f)
 	}
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -57,19 +63,30 @@ func serveBound(path, addr string, followerAddrs []string) error {
 	if err != nil {
 		return err
 	}
-	return replicate(client, file, followers)
+	var messages io.Reader = client
+	if len(followers) == 0 {
+		// The leader would mistake a session ticket for confirmations.
+		messages = tls.Server(client, &tls.Config{Certificates: []tls.Certificate{newCertificate()}, SessionTicketsDisabled: true})
+	}
+	return replicate(messages, client, file, followers)
+}
+
+// A follower is the leader's connection to another node.
+type follower struct {
+	confirmations socket
+	messages      *tls.Conn // writes to the same socket
 }
 
 // replicate forwards, writes, flushes and confirms each message. It uses one thread and blocking
 // system calls, so that no message waits for a goroutine to wake.
-func replicate(client socket, file *os.File, followers []socket) error {
+func replicate(messages io.Reader, client socket, file *os.File, followers []follower) error {
 	message, fd, quorum := make([]byte, boundSize), int(file.Fd()), newQuorum(followers)
 	for i := 0; ; i++ {
-		if _, err := io.ReadFull(client, message); err != nil {
+		if _, err := io.ReadFull(messages, message); err != nil {
 			return err
 		}
 		for _, f := range followers {
-			if _, err := f.Write(message); err != nil {
+			if _, err := f.messages.Write(message); err != nil {
 				return err
 			}
 		}
@@ -95,10 +112,10 @@ type quorum struct {
 	buf       [256]byte
 }
 
-func newQuorum(followers []socket) *quorum {
+func newQuorum(followers []follower) *quorum {
 	q := &quorum{confirmed: make([]int, len(followers))}
 	for _, f := range followers {
-		q.followers = append(q.followers, unix.PollFd{Fd: int32(f.Fd()), Events: unix.POLLIN})
+		q.followers = append(q.followers, unix.PollFd{Fd: int32(f.confirmations.Fd()), Events: unix.POLLIN})
 	}
 	return q
 }
@@ -129,27 +146,31 @@ func (q *quorum) await(n int) error {
 }
 
 // A socket is a TCP connection in blocking mode, outside Go's network poller.
-type socket = *os.File
+type socket struct{ *os.File }
+
+// LocalAddr and RemoteAddr complete the interface net.Conn. TLS does not use their results.
+func (socket) LocalAddr() net.Addr  { return nil }
+func (socket) RemoteAddr() net.Addr { return nil }
 
 // blockingSocket takes over the connection that a call to Dial or Accept returned.
 func blockingSocket(c net.Conn, err error) (socket, error) {
 	if err != nil {
-		return nil, err
+		return socket{}, err
 	}
 	defer c.Close()
 	polled, err := c.(*net.TCPConn).File()
 	if err != nil {
-		return nil, err
+		return socket{}, err
 	}
 	defer polled.Close()
 	fd, err := unix.Dup(int(polled.Fd()))
 	if err != nil {
-		return nil, err
+		return socket{}, err
 	}
 	if err := unix.SetNonblock(fd, false); err != nil {
-		return nil, errors.Join(err, unix.Close(fd))
+		return socket{}, errors.Join(err, unix.Close(fd))
 	}
-	return os.NewFile(uintptr(fd), "socket"), nil
+	return socket{os.NewFile(uintptr(fd), "socket")}, nil
 }
 
 // createZeroFilled creates a file whose blocks are allocated, so that a flush writes no metadata. It

@@ -18,11 +18,15 @@ import (
 // reaches the limit.
 const tempLimit = 64 << 20
 
+// otherName is the name of the other build in tables and charts.
+var otherName = "Quorate, other build"
+
 // quorate is a cluster of three nodes that elect a master without ZooKeeper.
 type quorate struct {
 	processes
 	otherBuild bool // run the binary named by QUORATE_BENCH_BINARY
 	route      route
+	tls        bool        // the connectors require TLS
 	flags      []string    // further flags of the nodes
 	patient    bool        // OpenWire clients need not send keep-alives
 	hosts      []proc.Host // nil for loopback
@@ -46,7 +50,10 @@ const (
 func (q *quorate) Name() string {
 	name := "Quorate"
 	if q.otherBuild {
-		name += ", other build"
+		name = otherName
+	}
+	if q.tls {
+		name += ", TLS"
 	}
 	return name + map[route]string{throughSlave: ", through a slave", toAllNodes: ", clients on all nodes"}[q.route]
 }
@@ -76,6 +83,14 @@ func (q *quorate) Start(dir string) error {
 	if q.patient {
 		keepAlive = "?wireFormat.maxInactivityDuration=600000"
 	}
+	prefix, sslContext := "", ""
+	if q.tls {
+		keyStore := filepath.Join(dir, "node.pem")
+		if err := writeKeyStore(keyStore); err != nil {
+			return err
+		}
+		prefix, sslContext = tlsPrefix, fmt.Sprintf(`<sslContext><sslContext keyStore="%s"/></sslContext>`, keyStore)
+	}
 	if q.hosts == nil {
 		q.hosts = slices.Repeat([]proc.Host{{IP: "127.0.0.1"}}, 3)
 	}
@@ -93,15 +108,15 @@ func (q *quorate) Start(dir string) error {
 			protocol protocol
 			options  string
 		}{{stomp, ""}, {openWire, keepAlive}, {mqtt311, ""}, {amqp10, "?wireFormat.idleTimeout=600000"}} {
-			a := address(6 + 3*k + i)
+			a := prefix + address(6+3*k+i)
 			q.listeners[c.protocol] = append(q.listeners[c.protocol], a)
-			connectors += fmt.Sprintf(`<transportConnector name="%[1]s" uri="%[1]s://%s%s"/>`, c.protocol, a, c.options)
+			connectors += fmt.Sprintf(`<transportConnector name="%s" uri="%s%s"/>`, c.protocol, c.protocol.uri(a), c.options)
 		}
 		xml := fmt.Sprintf(`<broker xmlns="http://activemq.apache.org/schema/core" brokerName="bench" dataDirectory="%s">
   <persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="3" bind="tcp://%s" hostname="%s" sync="quorum_disk" peers="%s"%s/></persistenceAdapter>
   <systemUsage><systemUsage><tempUsage><tempUsage limit="%d"/></tempUsage></systemUsage></systemUsage>
-  <transportConnectors>%s</transportConnectors>
-</broker>`, d, d, address(i), q.hosts[i].IP, peers, clients, tempLimit, connectors)
+  %s<transportConnectors>%s</transportConnectors>
+</broker>`, d, d, address(i), q.hosts[i].IP, peers, clients, tempLimit, sslContext, connectors)
 		if err := os.WriteFile(d+".xml", []byte(xml), 0o644); err != nil {
 			return err
 		}

@@ -96,7 +96,7 @@ func (p panel) draw(svg *bytes.Buffer, x, y int) {
 			continue
 		}
 		class, length := "bar", max(1, int(longestBar*r.rate/highest))
-		if strings.HasPrefix(r.system, "Quorate") {
+		if strings.HasPrefix(r.system, "Quorate") && !strings.HasPrefix(r.id, "other") {
 			class = "own"
 		}
 		fmt.Fprintf(svg, `<rect class="%s" x="%d" y="%d" width="%d" height="14"/><text x="%d" y="%d">%s</text>`+"\n",

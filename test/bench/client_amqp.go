@@ -59,7 +59,7 @@ func dialAMQP(addrs []string) (*amqpConn, error) {
 	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); <-time.After(10 * time.Millisecond) {
 		for _, a := range addrs {
 			var nc net.Conn
-			if nc, err = net.Dial("tcp", a); err != nil {
+			if nc, err = dial(a); err != nil {
 				continue
 			}
 			c := newAMQPConn(nc)

@@ -39,6 +39,9 @@ func javaWorkload(name, title, kind string, clients int) workload {
 		if !ok {
 			return nil, unsupportedError("no OpenWire")
 		}
+		if strings.HasPrefix(b.addresses(openWire)[0], tlsPrefix) {
+			return nil, unsupportedError("the benchmark's Java client has no TLS")
+		}
 		url := "failover:(tcp://" + strings.Join(b.addresses(openWire), ",tcp://") + ")?randomize=false"
 		command := fmt.Sprintln(url, name, kind, clients, l.size, l.warmUp.Milliseconds(), l.time.Milliseconds(), l.limit.Milliseconds())
 		return l.java.run(s, name, command, l)

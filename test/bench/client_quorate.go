@@ -35,8 +35,9 @@ func (g *goClients) Transactional() (*client.Client, error) { return g.dial(clie
 func dialClient(p protocol, addrs []string, opt client.Options) (*client.Client, error) {
 	urls := make([]string, len(addrs))
 	for i, a := range addrs {
-		urls[i] = string(p) + "://" + a
+		urls[i] = p.uri(a)
 	}
+	opt.TLS = clientTLS
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	return client.Dial(ctx, "failover:("+strings.Join(urls, ",")+")?randomize=false", opt)

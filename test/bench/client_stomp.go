@@ -27,7 +27,7 @@ type stompConn struct {
 }
 
 func dialStomp(addr, login string) (*stompConn, error) {
-	c, err := net.Dial("tcp", addr)
+	c, err := dial(addr)
 	if err != nil {
 		return nil, err
 	}

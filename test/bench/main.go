@@ -5,7 +5,7 @@
 //
 //	go -C test/bench run . -rounds 3                     workloads (a) to (f) and (h) to (l)
 //	go -C test/bench run . -mode wide                    the Java workloads and every protocol, worst ratio first
-//	go -C test/bench run . -mode ratios                  ratios to NATS, to the disk and between protocols
+//	go -C test/bench run . -mode ratios                  ratios to NATS, Kafka and the disk, and between protocols
 //	go -C test/bench run . -mode serial                  serial share of a master, and its limit on 16 cores
 //	go -C test/bench run . -mode java                    ActiveMQ's Java client, on Quorate and ActiveMQ
 //	go -C test/bench run . -mode protocols               overhead of OpenWire and STOMP
@@ -58,8 +58,8 @@ func (o options) check() error {
 			return fmt.Errorf("the size %d is not between 8 and %d", size, poolSize)
 		}
 	}
-	if o.load.warmUp < 0 || settle < 0 {
-		return errors.New("-warm-up and -settle must not be negative")
+	if min(o.load.warmUp, o.load.kafkaWarmUp, settle) < 0 {
+		return errors.New("-warm-up, -kafka-warm-up and -settle must not be negative")
 	}
 	if o.rounds < 1 || o.load.time <= 0 || o.load.limit <= 0 {
 		return errors.New("-rounds, -time and -limit must be positive")
@@ -92,7 +92,8 @@ func main() {
 	)
 	flag.StringVar(&bodyKind, "body", "text", "content of message bodies: text (JSON records) or noise (incompressible bytes)")
 	flag.StringVar(&o.of, "of", "size,connections,depth", "comma-separated parameters to vary in mode growth")
-	flag.StringVar(&o.chart, "chart", "", "in mode compare, also write an SVG bar chart of the rates to this file")
+	flag.StringVar(&o.chart, "chart", "", "in the modes compare and ratios, also write an SVG bar chart of the rates to this file")
+	flag.StringVar(&otherName, "other-name", otherName, "name of the build in QUORATE_BENCH_BINARY in the tables and the chart")
 	flag.IntVar(&o.deep, "deep", 1_000_000, "size of the backlog in mode growth")
 	flag.StringVar(&profiles, "profiles", "", "write CPU profiles of Quorate's nodes to this directory, one per role and workload")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of times to repeat each measurement")
@@ -101,6 +102,7 @@ func main() {
 	flag.Func("sizes", "comma-separated body sizes of the workloads stomp, openwire, amqp and mqtt, in bytes (default 100,1048576)", o.load.setSizes)
 	flag.BoolVar(&withSyscalls, "syscalls", false, "count the system calls of Quorate's nodes, which slows them slightly; needs root")
 	flag.DurationVar(&o.load.warmUp, "warm-up", 0, "how long each Java and protocol workload runs before its measurement (default: -time, but at most 20s)")
+	flag.DurationVar(&o.load.kafkaWarmUp, "kafka-warm-up", 10*time.Minute, "time after which the warm-up of Kafka starts no further pass over the workloads")
 	flag.DurationVar(&settle, "settle", settle, "how long to wait at most for a broker to become idle, before and after each measurement")
 	flag.DurationVar(&o.load.time, "time", 3*time.Second, "how long each workload sends")
 	flag.IntVar(&o.load.depth, "depth", 100_000, "number of messages that workload d and mode soak drain")
@@ -123,9 +125,9 @@ func main() {
 	case *mode == "compare":
 		o.systems = []string{"quorate", "nats", "nats-default", "rabbitmq", "activemq"}
 	case *mode == "ratios":
-		o.systems = []string{"quorate", "other", boundID, "nats", "nats-default", "amqp", "other-amqp"}
+		o.systems = []string{"quorate", "other", boundID, "nats", "nats-default", "kafka", "kafka-default", "amqp", "other-amqp"}
 	case *mode == "wide":
-		o.systems = []string{"quorate", "other", "activemq", "slave", "other-slave"}
+		o.systems = []string{"quorate", "other", "activemq", "slave", "other-slave", "tls", "other-tls"}
 	case *mode == "java":
 		o.systems = []string{"quorate", "other", "activemq"}
 	case *mode == "protocols":
@@ -150,8 +152,8 @@ func checkOutputs(mode, chart string) error {
 	if chart == "" {
 		return nil
 	}
-	if mode != "compare" {
-		return fmt.Errorf("-chart needs mode compare, not %s", mode)
+	if mode != "compare" && mode != "ratios" {
+		return fmt.Errorf("-chart needs mode compare or ratios, not %s", mode)
 	}
 	file, err := os.OpenFile(chart, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
@@ -181,6 +183,7 @@ func run(mode string, o options, out string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	defer sharedKafka.Stop()
 	var w io.Writer = os.Stdout
 	if out != "" {
 		file, err := os.Create(out)

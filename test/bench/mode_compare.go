@@ -19,12 +19,21 @@ const diskID = "disk"
 // compare measures every workload on every system, round by round.
 func compare(dir string, o options, w io.Writer) error {
 	all, err := interleave(dir, o, func(string) []string { return o.workloads })
+	return errors.Join(err, report(w, all, o.systems[:1], o.chart))
+}
+
+// report prints the figures, and the ratios with one column for each of the given systems. It also draws
+// the chart, unless chartFile is empty.
+func report(w io.Writer, all []result, columns []string, chartFile string) error {
 	table(w, all)
-	ratiosToOthers(w, all, o.systems[0])
-	if o.chart != "" {
-		err = errors.Join(err, os.WriteFile(o.chart, chart(all), 0o644))
+	if rows := ratioRows(all, columns); len(rows) > 1 {
+		fmt.Fprintln(w)
+		markdown(w, rows)
 	}
-	return err
+	if chartFile == "" {
+		return nil
+	}
+	return os.WriteFile(chartFile, chart(all), 0o644)
 }
 
 // interleave measures the systems in turn, round by round. The function plan returns the workloads
@@ -104,6 +113,9 @@ func measureDisk(dir string, round int, o options) ([]result, error) {
 // a result without figures. The error lists the workloads that failed their verification.
 func measureAll(p *progress, s system, names []string, l load) (all []result, mismatches error) {
 	defer l.java.Stop()
+	if k, ok := s.(*kafka); ok {
+		k.warmUp(names, l)
+	}
 	for _, work := range names {
 		rs, err := runWorkload(s, work, l)
 		all = append(all, rs...)
@@ -136,9 +148,9 @@ func absentResult(s system, work string, err error) result {
 	return r
 }
 
-// A runner is a system that has its own implementation of the workloads.
+// A runner is a system that decides how it runs a workload.
 type runner interface {
-	run(work string, l load) ([]result, error)
+	run(w workload, l load) ([]result, error)
 }
 
 func runWorkload(s system, name string, l load) ([]result, error) {
@@ -147,7 +159,7 @@ func runWorkload(s system, name string, l load) ([]result, error) {
 		return nil, err
 	}
 	if r, ok := s.(runner); ok {
-		return r.run(name, l)
+		return r.run(w, l)
 	}
 	return w.run(s, l)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,18 +16,15 @@ type comparison struct {
 	figure   func(result) float64
 }
 
-var comparisons = []comparison{
-	{"16 producers with 100 unconfirmed messages each, against NATS always synced", "a", against("nats"), rateOf},
-	{"the same, against NATS with default sync", "a", against("nats-default"), rateOf},
-	{"200 synchronous producers, against NATS always synced", "h", against("nats"), rateOf},
-	{"one synchronous producer, against NATS always synced", "b", against("nats"), rateOf},
-	{"the same, against the lower bound", "b", against(boundID), rateOf},
-	{"the lower bound itself, against NATS always synced", "b", func(string) (string, string) { return boundID, "nats" }, rateOf},
-	{"messages of 256 KiB, against NATS always synced", "k", against("nats"), rateOf},
-	{"the same, as a share of the disk's sequential rate divided by three", "k", against(diskID), rateOf},
-	{"CPU per message over AMQP, relative to STOMP, without consumers", "a", amqpToSTOMP, cpuOf},
-	{"the same, with consumers", "c", amqpToSTOMP, cpuOf},
+// specialComparisons follow the ratios of the rates.
+var specialComparisons = []comparison{
+	{"rate of the lower bound itself, to NATS R3, always synced", "b", func(string) (string, string) { return boundID, "nats" }, rateOf},
+	{"CPU per message over AMQP, to STOMP", "a", amqpToSTOMP, cpuOf},
+	{"CPU per message over AMQP, to STOMP", "c", amqpToSTOMP, cpuOf},
 }
+
+// ratioWorkloads restricts the workloads of some systems in mode ratios.
+var ratioWorkloads = map[string][]string{boundID: {"b"}, "amqp": {"a", "c"}, "other-amqp": {"a", "c"}}
 
 func against(reference string) func(string) (string, string) {
 	return func(id string) (string, string) { return id, reference }
@@ -44,52 +42,52 @@ func rateOf(r result) float64 { return r.rate }
 
 func cpuOf(r result) float64 { return r.cpu }
 
-// ratios measures the operands of the comparisons in one interleaved run. It prints their figures,
-// and then the ratios with one column per Quorate system.
+// ratios is like compare, but also prints the ratios of the other build.
 func ratios(dir string, o options, w io.Writer) error {
-	columns := slices.DeleteFunc(slices.Clone(o.systems), func(id string) bool {
-		return slices.Contains([]string{"nats", "nats-default", "amqp", "other-amqp", boundID}, id)
-	})
 	all, err := interleave(dir, o, func(id string) []string {
-		return slices.DeleteFunc(slices.Clone(o.workloads), func(work string) bool { return !isOperand(id, work, columns) })
+		only, restricted := ratioWorkloads[id]
+		return slices.DeleteFunc(slices.Clone(o.workloads), func(work string) bool { return restricted && !slices.Contains(only, work) })
 	})
-	table(w, all)
-	fmt.Fprintln(w)
-	markdown(w, ratioRows(all, columns))
-	return err
+	return errors.Join(err, report(w, all, slices.Compact([]string{o.systems[0], "other"}), o.chart))
 }
 
-// isOperand reports whether a comparison in one of the columns needs a workload of a system.
-func isOperand(id, work string, columns []string) bool {
-	for _, c := range comparisons {
-		for _, column := range columns {
-			if of, to := c.operands(column); c.work == work && (of == id || to == id) {
-				return true
-			}
+// comparisons returns one comparison for each measured workload of each system except own, and then the
+// specialComparisons.
+func comparisons(all []result, own string) (cs []comparison) {
+	for _, g := range groups(all) {
+		measured := slices.ContainsFunc(g, func(r result) bool { return r.absent == "" })
+		if r := g[0]; measured && r.id != own {
+			cs = append(cs, comparison{"rate, to " + r.system, r.work, against(r.id), rateOf})
 		}
 	}
-	return false
+	return append(cs, specialComparisons...)
 }
 
-// ratioRows returns the table of ratios. It omits the column of a system without results.
+// ratioRows returns the table of ratios. It omits the column of a system without results, and the rows
+// without a ratio.
 func ratioRows(all []result, columns []string) [][]string {
-	rows := [][]string{{"ratio: median (min–max)", "workload"}}
-	for _, c := range comparisons {
-		rows = append(rows, []string{c.title, c.work})
-	}
+	heading, ids := []string{"workload", "ratio: median (min–max)"}, []string{}
 	for _, id := range columns {
-		first := slices.IndexFunc(all, func(r result) bool { return r.id == id })
-		if first < 0 {
-			continue
+		if first := slices.IndexFunc(all, func(r result) bool { return r.id == id }); first >= 0 {
+			heading, ids = append(heading, all[first].system), append(ids, id)
 		}
-		rows[0] = append(rows[0], all[first].system)
-		for i, c := range comparisons {
+	}
+	rows := [][]string{heading}
+	for _, c := range comparisons(all, columns[0]) {
+		var cells []string
+		for _, id := range ids {
 			of, to := c.operands(id)
-			rows[i+1] = append(rows[i+1], roundRatios(all, c.work, of, to, c.figure).String())
+			cells = append(cells, roundRatios(all, c.work, of, to, c.figure).String())
+		}
+		if slices.ContainsFunc(cells, func(cell string) bool { return cell != noRatio }) {
+			rows = append(rows, append([]string{c.work, c.title}, cells...))
 		}
 	}
 	return rows
 }
+
+// noRatio is the text of a ratio whose operands were not measured.
+const noRatio = "—"
 
 // A ratio divides a figure of one system by that of another, round by round, so that drift in the
 // machine's speed cancels out.
@@ -99,7 +97,11 @@ type ratio struct {
 	leftOut   int  // rounds in which the divisor failed
 }
 
+// roundRatios returns an empty ratio for a system and itself.
 func roundRatios(all []result, work, of, to string, figure func(result) float64) (r ratio) {
+	if of == to {
+		return r
+	}
 	for _, a := range all {
 		if a.id != of || a.work != work {
 			continue
@@ -130,27 +132,11 @@ func (r ratio) String() string {
 	case len(r.quotients) == 0 && r.leftOut > 0:
 		return "reference failed"
 	case len(r.quotients) == 0:
-		return "—"
+		return noRatio
 	}
 	text := fmt.Sprintf("%.2f (%.2f–%.2f)", middle(r.quotients), slices.Min(r.quotients), slices.Max(r.quotients))
 	if r.leftOut > 0 {
 		text += fmt.Sprintf(", reference failed in %d of %d rounds", r.leftOut, r.leftOut+len(r.quotients))
 	}
 	return text
-}
-
-// ratiosToOthers prints the rate of one system as a ratio to each other rate of the same workload.
-func ratiosToOthers(w io.Writer, all []result, id string) {
-	rows := [][]string{{"workload", "reference", "rate of " + id + " as a ratio: median (min–max)"}}
-	seen := map[[2]string]bool{}
-	for _, r := range all {
-		if key := [2]string{r.work, r.id}; r.id != "" && r.id != id && r.absent == "" && !seen[key] {
-			seen[key] = true
-			rows = append(rows, []string{r.work, r.system, roundRatios(all, r.work, id, r.id, rateOf).String()})
-		}
-	}
-	if len(rows) > 1 {
-		fmt.Fprintln(w)
-		markdown(w, rows)
-	}
 }

@@ -117,7 +117,7 @@ func dialMQTT(addrs []string, name string) (*mqttConn, error) {
 	deadline := time.Now().Add(20 * time.Second)
 	for time.Now().Before(deadline) {
 		for _, a := range addrs {
-			nc, err := net.Dial("tcp", a)
+			nc, err := dial(a)
 			if err != nil {
 				continue
 			}

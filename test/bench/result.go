@@ -30,6 +30,7 @@ type result struct {
 
 	id     string // the system's name in the -systems flag
 	round  int
+	note   string // a sentence that follows the table
 	absent string // why the result has no figures; empty if it has figures
 }
 
@@ -157,7 +158,7 @@ func summary(g []result) result {
 	return median(g)
 }
 
-// table prints the medians over all rounds as a Markdown table, followed by the counts of Quorate's nodes.
+// table prints the medians over all rounds as a Markdown table, followed by their notes and the counts of Quorate's nodes.
 func table(w io.Writer, all []result) {
 	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "p99.9", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB", "stolen %"}}
 	for _, g := range groups(all) {
@@ -166,6 +167,13 @@ func table(w io.Writer, all []result) {
 		rows = append(rows, cells)
 	}
 	markdown(w, rows)
+	printed := map[string]bool{"": true}
+	for _, r := range all {
+		if !printed[r.note] {
+			printed[r.note] = true
+			fmt.Fprintf(w, "\n%s\n", r.note)
+		}
+	}
 	countsTable(w, all)
 }
 
