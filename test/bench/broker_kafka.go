@@ -23,6 +23,10 @@ const (
 	kafkaVersion   = "4.4.0"
 	kafkaBatchSize = 8 << 20 // bytes; a batch can hold a producer's whole window of large messages
 	kafkaTimeout   = time.Minute
+
+	// kafkaWarmUpRun is how long one run of the warm-up sends. A shorter run would spend most of its time on
+	// its topics and groups.
+	kafkaWarmUpRun = 5 * time.Second
 )
 
 // kafkaWorkloads are the workloads that Kafka runs. The others need features that the benchmark's client
@@ -270,28 +274,26 @@ func (k *kafka) run(w workload, l load) ([]result, error) {
 	return rs, errors.Join(err, k.deleteTopics())
 }
 
-// warmUp repeats short runs of the workloads until their rates stop rising, or for l.kafkaWarmUp. Its
-// passes alternate between the two systems. Only the first call has an effect.
+// warmUp repeats the workloads until their rates stop rising, or for l.kafkaWarmUp. Its passes over the
+// workloads alternate between the two systems. Only the first call has an effect.
 func (c *kafkaCluster) warmUp(names []string, l load) {
 	if c.warmth != "" {
 		return
 	}
-	l.time, l.rate = time.Second, 0
-	began, rates := time.Now(), plateau{best: map[string]float64{}}
-	for pass := 0; !rates.reached() && time.Since(began) < l.kafkaWarmUp; pass++ {
-		k := &kafka{c, pass%2 == 1}
-		var all []result
-		for _, name := range names {
-			rs, err := runWorkload(k, name, l)
-			if err != nil { // the measurement reports a failure that remains
-				log.Printf("    warm-up of %s %s: %v", k.Name(), name, err)
-			}
-			for _, r := range rs {
-				log.Printf("    warm-up of %s %s: %.0f/s", k.Name(), r.work, r.rate)
-			}
-			all = append(all, rs...)
+	l.time, l.rate = kafkaWarmUpRun, 0
+	// A single run can be slow by chance, so each workload must fail to rise twice on each system.
+	began, rates := time.Now(), plateau{length: 4 * len(names), best: map[string]float64{}}
+	for i := 0; !rates.reached() && time.Since(began) < l.kafkaWarmUp; i++ {
+		k, name := &kafka{c, i/len(names)%2 == 1}, names[i%len(names)]
+		title := k.Name() + " " + name
+		rs, err := runWorkload(k, name, l)
+		if err != nil { // the measurement reports a failure that remains
+			log.Printf("    warm-up of %s: %v", title, err)
+			rates.add(title, 0)
+			continue
 		}
-		rates.add(all)
+		log.Printf("    warm-up of %s: %.0f/s", title, rs[0].rate)
+		rates.add(title, rs[0].rate)
 	}
 	took := time.Since(began).Round(time.Second)
 	c.warmth = fmt.Sprintf("Kafka warmed up for %v, until its rates stopped rising.", took)
@@ -301,21 +303,18 @@ func (c *kafkaCluster) warmUp(names []string, l load) {
 	log.Print("  ", c.warmth)
 }
 
-// A plateau detects that rates have stopped rising.
+// A plateau detects that the rates of several kinds of runs have stopped rising.
 type plateau struct {
-	best  map[string]float64 // by system and workload, as of the last rise
-	quiet int                // passes since the last rise
+	length int                // consecutive runs without a rise that form a plateau
+	best   map[string]float64 // of each kind, as of its last rise
+	flat   int                // runs since the last rise
 }
 
-// add records one pass over the workloads. A rate rises if it exceeds the best one by more than 5 %.
-func (p *plateau) add(pass []result) {
-	p.quiet++
-	for _, r := range pass {
-		if key := r.system + " " + r.work; r.rate > 1.05*p.best[key] {
-			p.best[key], p.quiet = r.rate, 0
-		}
+// add records a run. Its rate is a rise if it exceeds the best rate of its kind by more than 5 %.
+func (p *plateau) add(kind string, rate float64) {
+	if p.flat++; rate > 1.05*p.best[kind] {
+		p.best[kind], p.flat = rate, 0
 	}
 }
 
-// reached waits for several passes, because a single pass can be slow by chance.
-func (p *plateau) reached() bool { return p.quiet >= 4 }
+func (p *plateau) reached() bool { return p.flat >= p.length }

@@ -102,7 +102,7 @@ func main() {
 	flag.Func("sizes", "comma-separated body sizes of the workloads stomp, openwire, amqp and mqtt, in bytes (default 100,1048576)", o.load.setSizes)
 	flag.BoolVar(&withSyscalls, "syscalls", false, "count the system calls of Quorate's nodes, which slows them slightly; needs root")
 	flag.DurationVar(&o.load.warmUp, "warm-up", 0, "how long each Java and protocol workload runs before its measurement (default: -time, but at most 20s)")
-	flag.DurationVar(&o.load.kafkaWarmUp, "kafka-warm-up", 10*time.Minute, "time after which the warm-up of Kafka starts no further pass over the workloads")
+	flag.DurationVar(&o.load.kafkaWarmUp, "kafka-warm-up", 10*time.Minute, "time after which the warm-up of Kafka starts no further run")
 	flag.DurationVar(&settle, "settle", settle, "how long to wait at most for a broker to become idle, before and after each measurement")
 	flag.DurationVar(&o.load.time, "time", 3*time.Second, "how long each workload sends")
 	flag.IntVar(&o.load.depth, "depth", 100_000, "number of messages that workload d and mode soak drain")

@@ -107,14 +107,45 @@ func TestWorstGapComesFirst(t *testing.T) {
 	}
 }
 
+func TestRatiosCoverEveryOtherSystem(t *testing.T) {
+	all := []result{
+		{id: "quorate", system: "new", work: "a", rate: 120}, {id: "other", system: "old", work: "a", rate: 60},
+		{id: "kafka", system: "Kafka", work: "a", rate: 40}, {id: boundID, system: "bound", work: "a", absent: string(errOnlyB)},
+		{system: "disk baseline", work: "flush", rate: 1000},
+	}
+	var got []string
+	for _, row := range ratioRows(all, []string{"quorate", "other"})[1:] {
+		got = append(got, strings.Join(row, "|"))
+	}
+	want := []string{"a|rate, to old|2.00 (2.00–2.00)|—", "a|rate, to Kafka|3.00 (3.00–3.00)|1.50 (1.50–1.50)"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestPlateau(t *testing.T) {
+	p := plateau{length: 3, best: map[string]float64{}}
+	// A slow run is no plateau, and small gains add up to a rise.
+	for i, rate := range []float64{100, 80, 200, 204, 208, 212, 190, 220, 215} {
+		if p.reached() {
+			t.Fatalf("the plateau is reached before run %d", i)
+		}
+		p.add("a", rate)
+	}
+	if !p.reached() {
+		t.Error("three runs without a rise are no plateau")
+	}
+}
+
 func TestCountsTable(t *testing.T) {
 	var all []result
 	for _, flushes := range []float64{1, 9, 2} {
-		all = append(all, result{work: "b", system: "Quorate", counts: []nodeCounts{{flushes, 19}, {1, 13}}}, result{work: "b", system: "NATS"})
+		all = append(all, result{work: "b", system: "Quorate", counts: []nodeCounts{{flushes, 18, 4800, 19}, {1, 3, 1800, 13}}}, result{work: "b", system: "NATS"})
 	}
 	var out strings.Builder
 	countsTable(&out, all)
-	want := "| workload | per operation: master / slave | log flushes | context switches | | --- | --- | --- | --- | | b | Quorate | 2.00 / 1.00 | 19.00 / 13.00 |"
+	want := "| workload | per operation: master / slave | log flushes | allocations | allocated bytes | context switches | | --- | --- | --- | --- | --- | --- | " +
+		"| b | Quorate | 2.00 / 1.00 | 18.00 / 3.00 | 4800.00 / 1800.00 | 19.00 / 13.00 |"
 	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

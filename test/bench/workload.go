@@ -13,7 +13,7 @@ type load struct {
 	sizes       []int         // body sizes of the protocol workloads
 	time        time.Duration // how long messages are sent
 	warmUp      time.Duration // how long the Java and protocol workloads run before their measurement
-	kafkaWarmUp time.Duration // after this time, the warm-up of Kafka starts no further pass
+	kafkaWarmUp time.Duration // after this time, the warm-up of Kafka starts no further run
 	depth       int           // number of messages that workload d drains
 	limit       time.Duration // time limit for filling, for draining, and for waiting for the next message
 	queues      int           // number of queues in workload f
