@@ -15,25 +15,18 @@ type storeLog struct {
 	term uint64 // proposals are accepted only in this term; 0 means any term
 }
 
-// The store detects these optional interfaces at run time, and is only slower without them.
-var (
-	_ store.SegmentLog = storeLog{}
-	_ store.CopyingLog = storeLog{}
-	_ store.PatientLog = storeLog{}
-)
+// The store detects this optional interface at run time, and is only slower without it.
+var _ store.SegmentLog = storeLog{}
 
 // Propose submits a batch to the log.
-func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
-	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
+func (r storeLog) Propose(batch []byte, later bool, done store.Completion) {
+	r.Submit(r.term, batch, later, storeWaiter(done))
 }
 
-// ProposeLater implements store.PatientLog.
-func (r storeLog) ProposeLater(batch []byte, done func(result any, err error)) {
-	r.Node.ProposeLater(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
-}
+// A storeWaiter is the replica.Waiter of the store's proposal. As a function type, it needs no allocation.
+type storeWaiter store.Completion
 
-// CopiesBatches implements store.CopyingLog: the replica copies each batch into a log entry.
-func (storeLog) CopiesBatches() {}
+func (w storeWaiter) Done(result any, err error) { store.Completion(w).Finish(result, storeError(err)) }
 
 // Entry reads a committed entry. If the entry is damaged, another node takes over, and this one
 // restarts to rebuild its log.
@@ -59,7 +52,7 @@ func (r storeLog) leaveIfDamaged(err error) error {
 // that term has ended, so a goroutine that outlives the term cannot write in a later term.
 type termStore struct {
 	*store.Store
-	log storeLog
+	log store.Log
 }
 
 func (n *Node) storeForTerm(term uint64) termStore {

@@ -24,11 +24,11 @@ type privateLog struct {
 	store *store.Store
 }
 
-func (l privateLog) Propose(batch []byte, done func(any, error)) {
+func (l privateLog) Propose(batch []byte, _ bool, done store.Completion) {
 	index, term, _ := l.store.Applied()
 	result := l.store.Apply(index, term, 0, batch)
 	l.store.Settle(index, term, nil)
-	done(result, nil)
+	done.Finish(result, nil)
 }
 
 func TestVerify(t *testing.T) {

@@ -159,11 +159,19 @@ func (q *Quotas) ExtraMemory(memory, transaction int64) int64 {
 	return min(objects, 1<<48)*4/3 + min(transaction, 1<<48)*7/3
 }
 
+// BufferGrowth is the largest factor by which NextBuffer enlarges a buffer.
+const BufferGrowth = 4
+
 // NextBuffer returns the next size of a full buffer of have bytes, for a frame that has announced total
-// bytes. A buffer grows as the bytes arrive, so that an announcement alone takes no memory.
+// bytes. A buffer grows as the bytes arrive, so that an announcement alone takes no memory. The sizes
+// are fractions of total, so the last step never copies nearly everything for a few more bytes.
 func NextBuffer(have, total int) int {
-	if have < 1<<20 || have >= 32<<20 { // fewer copies of small frames, and less garbage from the largest
-		return min(total, 4*have)
+	growth := BufferGrowth // fewer copies of small frames, and less garbage from the largest
+	if have >= 1<<20 && have < 32<<20 {
+		growth = 2
 	}
-	return min(total, 2*have)
+	for total > growth*have {
+		total = (total + growth - 1) / growth
+	}
+	return total
 }

@@ -47,19 +47,37 @@ type op struct {
 	applied func(*op, store.Result) error
 	undo    func(*op) // called if the request failed; may be nil
 	send    *outgoing // set by newSendOp
+	memory  *sendOp   // set by newSendOp
 	ack     *ackSet   // set by newAckOp
 	work    *txWork   // set for a commit
 }
 
+// A sendOp is the memory of a logged send. It is reused, because fresh memory is the largest cost of a small message.
+type sendOp struct {
+	op
+	outgoing
+	outcomeFunc func(store.Result, error) // op.outcome, bound once
+}
+
+var sendOps = sync.Pool{New: func() any { return new(sendOp) }}
+
 // newSendOp and newAckOp allocate an op together with the data of its kind. Every message needs one
 // of each, so an op does not include the data of both kinds.
 func newSendOp(name string, s *outgoing, done func(error)) *op {
-	both := &struct {
-		op
-		outgoing
-	}{op{name: name, done: done}, *s}
-	both.send = &both.outgoing
+	both := sendOps.Get().(*sendOp)
+	if both.outcomeFunc == nil {
+		both.outcomeFunc = both.outcome
+	}
+	both.op, both.outgoing = op{name: name, done: done, send: &both.outgoing, memory: both}, *s
 	return &both.op
+}
+
+// recycle ends the use of a complete op. It clears the op, so that a late reader fails.
+func (o *op) recycle() {
+	if both := o.memory; both != nil {
+		both.op, both.outgoing = op{}, outgoing{}
+		sendOps.Put(both)
+	}
 }
 
 func newAckOp(name string, done func(error)) *op {
@@ -99,7 +117,11 @@ func (c *localConn) propose(o *op, b *store.Batch) {
 	if c.pipe.add(o, o.noReply); o.noReply {
 		b.Later()
 	}
-	c.master.propose(b, o.outcome)
+	if o.memory != nil {
+		c.master.propose(b, o.memory.outcomeFunc)
+	} else {
+		c.master.propose(b, o.outcome)
+	}
 }
 
 // outcome receives the result of a proposal, on the goroutine that applies the log.
@@ -214,6 +236,7 @@ func (p *pipeline) next(drainer bool) *op {
 			p.draining = true
 			return o
 		}
+		o.recycle()
 	}
 	p.draining = false
 	return nil
@@ -233,6 +256,7 @@ func (p *pipeline) drain() {
 		if broker.EndsConnection(o.err) {
 			o.c.Fail(o.err)
 		}
+		o.recycle()
 	}
 }
 

@@ -1,32 +1,36 @@
 package master
 
 import (
+	"bytes"
 	"sync"
 	"testing"
 	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A patientLog keeps each batch that may be delayed until another batch follows. It has no timer.
 type patientLog struct {
 	*singleLog
 	keeping sync.Mutex
-	kept    []proposal
+	kept    []keptBatch
 }
 
-func (l *patientLog) ProposeLater(data []byte, done func(any, error)) {
-	l.keeping.Lock()
-	defer l.keeping.Unlock()
-	l.kept = append(l.kept, proposal{data, done})
+type keptBatch struct {
+	data []byte
+	done store.Completion
 }
 
-func (l *patientLog) Propose(data []byte, done func(any, error)) {
+func (l *patientLog) Propose(data []byte, later bool, done store.Completion) {
 	l.keeping.Lock()
 	defer l.keeping.Unlock()
-	for _, p := range append(l.kept, proposal{data, done}) {
-		l.singleLog.Propose(p.data, p.done)
+	if l.kept = append(l.kept, keptBatch{bytes.Clone(data), done}); later {
+		return
+	}
+	for _, p := range l.kept {
+		l.singleLog.Propose(p.data, false, p.done)
 	}
 	l.kept = nil
 }

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ type proposal struct {
 	done func(any, error)
 }
 
-func (l *singleLog) Propose(data []byte, done func(any, error)) {
+func (l *singleLog) Propose(data []byte, _ bool, done store.Completion) {
 	var onPropose func()
 	l.mu.Lock()
 	if l.skip > 0 {
@@ -53,7 +54,7 @@ func (l *singleLog) Propose(data []byte, done func(any, error)) {
 		onPropose, l.onPropose = l.onPropose, nil
 	}
 	l.mu.Unlock()
-	l.in.post(proposal{data, done})
+	l.in.post(proposal{bytes.Clone(data), done.Finish})
 	if onPropose != nil {
 		onPropose()
 	}

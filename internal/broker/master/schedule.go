@@ -215,13 +215,10 @@ func toInt64(v any) (int64, error) {
 func (s *outgoing) schedule(ms *master, b *store.Batch) {
 	now := ms.cfg.Now()
 	s.scheduled.due = s.scheduled.plan.First(now.UnixMilli(), now.Location())
-	h := headers.Get().(*[]byte)
-	*h = s.msg.AppendHeader((*h)[:0])
 	b.Schedule(store.Schedule{
-		Due: s.scheduled.due, Spec: s.scheduled.plan.Append(nil), Header: *h, Body: s.msg.Body,
+		Due: s.scheduled.due, Spec: s.scheduled.plan.Append(nil), Header: s.msg.AppendHeader(nil), Body: s.msg.Body,
 		Producer: s.producer.Name, Sequence: s.producer.Sequence, ID: s.producer.ID,
 	})
-	headers.Put(h)
 }
 
 // occurrenceOf returns the form in which a scheduled message is delivered at now: with its job id and

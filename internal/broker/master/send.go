@@ -264,10 +264,7 @@ func (c *localConn) log(o *op, from *localConn) {
 		c.submitSends(o, s.tag)
 		return
 	}
-	b := new(store.Batch)
-	if s.tag.Owner != 0 && len(s.msg.Body) <= store.PartSize {
-		b.Grow(s.msg.Size() + len(s.producer.Name) + len(s.producer.ID)) // Size leaves enough space for the note and the tag, whose addition would otherwise copy the message
-	}
+	b := store.NewBatch()
 	s.addTo(c, b)
 	s.tag.addTo(b)
 	o.bytes, o.applied = s.size, sendApplied
@@ -292,19 +289,23 @@ func (s *outgoing) addTo(from *localConn, b *store.Batch) {
 	}
 }
 
-var headers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }}
+// enqueueMemory is the scratch space of enqueue.
+type enqueueMemory struct {
+	header  []byte
+	targets [4]store.Target
+}
+
+var enqueueMemories = sync.Pool{New: func() any { return new(enqueueMemory) }}
 
 // enqueue adds the message to a batch.
 func (s *outgoing) enqueue(b *store.Batch) {
-	var few [4]store.Target
-	targets := s.targets(few[:0])
-	h := headers.Get().(*[]byte)
-	*h = s.msg.AppendHeader((*h)[:0])
+	m := enqueueMemories.Get().(*enqueueMemory)
+	defer enqueueMemories.Put(m)
+	m.header = s.msg.AppendHeader(m.header[:0])
 	b.Enqueue(store.Enqueue{
-		Targets: targets, Header: *h, Body: s.msg.Body,
+		Targets: s.targets(m.targets[:0]), Header: m.header, Body: s.msg.Body,
 		Producer: s.producer.Name, Sequence: s.producer.Sequence, ID: s.producer.ID,
 	})
-	headers.Put(h)
 }
 
 // sendApplied handles the result of one logged message.

@@ -70,29 +70,30 @@ type shard struct {
 	inbox  inbox[event]
 	loader loader
 
-	boxes     map[*mailbox]struct{} // the mailboxes that have a machine
-	kept      int                   // their number after the last releaseIdle
-	dirty     []*mailbox
-	gated     []*mailbox // were dirty while the gate was closed
-	effects   []queue.Effect
-	batch     store.Batch // delivery counts to log at the end of the round
-	counted   []*mailbox  // the mailbox of each count in batch that adds to mailbox.unlogged
-	pool      *memoryPool // counts the memory of all machines
-	lowWindow int         // the state of the pool that the mailboxes have
-	paused    bool        // dispatch waits for the lease or for the log
-	failed    []*page     // failed reads to retry
-	moves     dlqMoves
-	marks     markBatch
-	alarms    alarms
-	paged     int64      // bytes of the pages of this round; see loader.unhandled
-	handled   int64      // bytes in flight of the events of this round; see releaseHandled
-	arrival   uint64     // the highest event.arrival that was handled
-	time      int64      // last reading of the clock, in milliseconds since 1970
-	unscanned []*mailbox // mailboxes with messages from earlier masters that need one expiry scan
+	boxes      map[*mailbox]struct{} // the mailboxes that have a machine
+	kept       int                   // their number after the last releaseIdle
+	dirty      []*mailbox
+	gated      []*mailbox // were dirty while the gate was closed
+	effects    []queue.Effect
+	spareEntry *queue.Entry // for the next stored message; one that stays in the store needs no entry of its own
+	batch      store.Batch  // delivery counts to log at the end of the round
+	counted    []*mailbox   // the mailbox of each count in batch that adds to mailbox.unlogged
+	pool       *memoryPool  // counts the memory of all machines
+	lowWindow  int          // the state of the pool that the mailboxes have
+	paused     bool         // dispatch waits for the lease or for the log
+	failed     []*page      // failed reads to retry
+	moves      dlqMoves
+	marks      markBatch
+	alarms     alarms
+	paged      int64      // bytes of the pages of this round; see loader.unhandled
+	handled    int64      // bytes in flight of the events of this round; see releaseHandled
+	arrival    uint64     // the highest event.arrival that was handled
+	time       int64      // last reading of the clock, in milliseconds since 1970
+	unscanned  []*mailbox // mailboxes with messages from earlier masters that need one expiry scan
 }
 
 func newShard(ms *master) *shard {
-	s := &shard{master: ms, boxes: map[*mailbox]struct{}{}}
+	s := &shard{master: ms, boxes: map[*mailbox]struct{}{}, spareEntry: new(queue.Entry)}
 	s.inbox.init()
 	s.loader.init(s)
 	return s
@@ -167,7 +168,8 @@ func (s *shard) handle(ev *event) {
 			}
 			m := ev.box.open()
 			ev.box.tail = max(ev.box.tail, ev.seq)
-			e := ev.box.entryAt(queue.Place{Lane: ev.lane, Seq: ev.seq}, ev.msg)
+			e := s.spareEntry
+			ev.box.initEntry(e, queue.Place{Lane: ev.lane, Seq: ev.seq}, ev.msg)
 			if e.Bare = ev.missing > 0; e.Bare { // a trim subtracts the size from the stored bytes
 				e.Missing, e.Size = ev.missing, e.Size+ev.missing
 			}
@@ -177,7 +179,11 @@ func (s *shard) handle(ev *event) {
 			}
 			ev.box.preserveStartExcess(e, ev.msg)
 			s.master.taps.arrived(ev.box, ev.msg, e.Place, ev.missing > 0)
-			m.Arrive(e)
+			if m.Arrive(e) || e.State() == queue.Gone { // an evicted entry may still be in the window
+				s.spareEntry = new(queue.Entry)
+			} else {
+				e.Value = nil
+			}
 		}
 	case evVolatile:
 		if ev.box.policy().Advise.Delivery && !ev.box.dest.Kind.IsTopic() {

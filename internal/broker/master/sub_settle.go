@@ -112,7 +112,7 @@ func (s *subscription) consume(o *op) {
 		s.consumeInParts(o.ack, o.ack.outcome)
 	}
 	o.applied, o.undo = ackApplied, undoAck
-	b := new(store.Batch)
+	b := store.NewBatch()
 	if o.ack.remove(b) == 0 {
 		o.local = func() { o.ack.settled(o.ack.outcome, nil) }
 		s.conn.submit(o)

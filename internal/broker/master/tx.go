@@ -280,7 +280,7 @@ func (t *transaction) Commit(done func(error)) {
 	defer g.leave()
 	o := &op{name: "commit", done: done, room: g.room, claimed: g.claimed, work: &g, undo: func(*op) { g.undo(queue.Seen) }}
 	sends := g.sends
-	b := new(store.Batch)
+	b := store.NewBatch()
 	g.log(c, b)
 	rejected.log(c.master, b)
 	for i := range sends {

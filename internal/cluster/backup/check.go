@@ -145,7 +145,7 @@ func OfflineOptions(disk vfs.FS) store.Options {
 type Offline struct{ *wal.Log }
 
 // Propose always fails with store.ErrRefused.
-func (Offline) Propose(_ []byte, done func(any, error)) { done(nil, store.ErrRefused) }
+func (Offline) Propose(_ []byte, _ bool, done store.Completion) { done.Finish(nil, store.ErrRefused) }
 
 // Entry reads an entry for the store.
 func (l Offline) Entry(i wal.Index) ([]byte, error) {

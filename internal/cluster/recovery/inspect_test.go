@@ -110,9 +110,9 @@ type directLog struct {
 	data  []byte
 }
 
-func (l *directLog) Propose(batch []byte, done func(any, error)) {
+func (l *directLog) Propose(batch []byte, _ bool, done store.Completion) {
 	l.data = bytes.Clone(batch)
-	done(l.state.Apply(10, 2, 0, l.data), nil)
+	done.Finish(l.state.Apply(10, 2, 0, l.data), nil)
 }
 
 func (l *directLog) Entry(wal.Index) ([]byte, error) { return l.data, nil }

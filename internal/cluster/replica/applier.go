@@ -108,8 +108,8 @@ func (a *applier) apply(e *pb.Entry, members []byte) error {
 	}
 	m.Settle(i, term, nil)
 	a.node.history.add(span{term, nonce, i, i})
-	for k, q := range a.node.props.applied(nonce, first, len(data)) {
-		q.done(a.results[k], nil)
+	for k, w := range a.node.props.applied(nonce, first, len(data)) {
+		w.Done(a.results[k], nil)
 	}
 	clear(a.results)
 	return nil

@@ -80,13 +80,18 @@ func decodeMessage(p []byte) (*pb.Message, error) {
 		return nil, errMessage
 	}
 	d := varint.Reader{B: p[1:]}
-	kind := pb.MessageType(d.Uvarint())
-	to, from, term, logTerm, index := d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
-	commit, vote, reject, hint := d.Uvarint(), d.Uvarint(), d.Uvarint() == 1, d.Uvarint()
-	m := &pb.Message{
-		Type: &kind, To: &to, From: &from, Term: &term, LogTerm: &logTerm, Index: &index,
-		Commit: &commit, Vote: &vote, Reject: &reject, RejectHint: &hint,
-	}
+	f := new(struct { // one allocation for the message and all that it points to
+		m                                                  pb.Message
+		to, from, term, logTerm, index, commit, vote, hint uint64
+		kind                                               pb.MessageType
+		reject                                             bool
+	})
+	f.kind = pb.MessageType(d.Uvarint())
+	f.to, f.from, f.term, f.logTerm, f.index = d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
+	f.commit, f.vote, f.reject, f.hint = d.Uvarint(), d.Uvarint(), d.Uvarint() == 1, d.Uvarint()
+	m := &f.m
+	m.Type, m.To, m.From, m.Term, m.LogTerm, m.Index = &f.kind, &f.to, &f.from, &f.term, &f.logTerm, &f.index
+	m.Commit, m.Vote, m.Reject, m.RejectHint = &f.commit, &f.vote, &f.reject, &f.hint
 	if c := d.Bytes(); len(c) > 0 {
 		m.Context = c
 	}

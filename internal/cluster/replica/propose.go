@@ -3,6 +3,7 @@ package replica
 import (
 	"crypto/rand"
 	"encoding/binary"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,16 +18,39 @@ const (
 	maxUnflushed = 4 // entries that may wait for a flush; all but the first must be full
 )
 
-type proposal struct {
-	batch []byte
-	done  func(any, error)
-	later bool // see ProposeLater
+// A Waiter receives the outcome of a proposal.
+type Waiter interface{ Done(result any, err error) }
+
+type waiterFunc func(result any, err error)
+
+func (f waiterFunc) Done(result any, err error) { f(result, err) }
+
+// A draft is a log entry that still collects proposals. Each batch is copied into it once, while the proposing goroutine has
+// the batch in its processor's cache.
+type draft struct {
+	data    *[]byte // from draftBuffers; gather fills in the header
+	waiters []Waiter
+}
+
+var draftBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (d *draft) fits(batch []byte) bool {
+	return len(*d.data)+binary.MaxVarintLen32+len(batch) <= maxEntry
+}
+
+func (d *draft) add(batch []byte, w Waiter) {
+	const small = 64 << 10 // a larger buffer gets its final size at once
+	data := *d.data
+	if need := len(data) + binary.MaxVarintLen32 + len(batch); need > max(cap(data), small) {
+		data = append(make([]byte, 0, maxEntry), data...)
+	}
+	*d.data, d.waiters = append(binary.AppendUvarint(data, uint64(len(batch))), batch...), append(d.waiters, w)
 }
 
 // An inflightEntry holds the proposals of an entry that is in the log but not yet applied.
 type inflightEntry struct {
-	proposals []proposal
-	since     time.Duration // link.Now() when the entry was built
+	waiters []Waiter
+	since   time.Duration // link.Now() when the entry was built
 }
 
 // A leaderTerm holds the proposals of one term in which this node leads. Proposals are applied in
@@ -37,11 +61,12 @@ type leaderTerm struct {
 	nonce uint64
 
 	// guarded by proposals.mu
-	waiting   []proposal      // not yet in the log
-	queued    int             // total size of the batches in waiting
+	waiting   []draft         // not yet in the log; all but the last are full
+	queued    int             // total size of the proposals in waiting
+	lastCount int             // of the proposals in the last entry
 	wanted    bool            // the waiting proposals need an entry as soon as possible
 	idleSince time.Duration   // link.Now() when the first of them arrived, or the last entry was applied
-	refused   []proposal      // taken from waiting, but dropped by raft
+	refused   []Waiter        // taken from waiting, but dropped by raft
 	inflight  []inflightEntry // in the log but not applied, one element per entry
 	first     uint64          // sequence number of the first batch of inflight[0]
 	next      uint64          // sequence number of the next batch
@@ -52,16 +77,16 @@ type leaderTerm struct {
 	broken bool // raft dropped a proposal: append nothing more in this term
 }
 
-// proposals tracks the proposals of all leader terms. The applier calls their done
-// functions. The exception is a proposal that is refused while no earlier proposal is open: the
-// proposing goroutine calls its done function directly.
+// proposals tracks the proposals of all leader terms. The applier calls their
+// waiters. The exception is a proposal that is refused while no earlier proposal is open: the
+// proposing goroutine calls its waiter directly.
 type proposals struct {
-	node    *Node
-	mu      sync.Mutex
-	current *leaderTerm            // nil if not leading
-	last    *leaderTerm            // an ended term that still has open proposals
-	nonces  map[uint64]*leaderTerm // terms with open proposals, by nonce
-	buf     []byte                 // the entry being built; owned by the loop
+	node     *Node
+	mu       sync.Mutex
+	current  *leaderTerm            // nil if not leading
+	last     *leaderTerm            // an ended term that still has open proposals
+	nonces   map[uint64]*leaderTerm // terms with open proposals, by nonce
+	gathered *[]byte                // the last result of gather; owned by the loop
 
 	timer    *time.Timer // calls checkLater
 	watching bool        // timer is running
@@ -72,45 +97,47 @@ func (p *proposals) init(n *Node) {
 	p.nonces = make(map[uint64]*leaderTerm)
 }
 
-// Propose appends batch to the log, in one entry with other waiting batches. It never blocks. done
-// is called exactly once: either with the result of Machine.Apply, by the applier and in
-// proposal order, or with ErrRefused or ErrUnknown. The node owns batch until then. After one
-// proposal is refused, all later proposals of the same term are refused too.
+// Propose is Submit in any term, for an outcome that somebody waits for.
 func (n *Node) Propose(batch []byte, done func(result any, err error)) {
-	n.ProposeIn(0, batch, done)
+	n.Submit(0, batch, false, waiterFunc(done))
 }
 
-// ProposeIn is like Propose, but refuses the batch unless this node leads in the given term. Term 0
-// matches any term.
+// Submit appends a copy of batch to the log, in one entry with other waiting batches. It never blocks. w
+// is called exactly once: either with the result of Machine.Apply, by the applier and in
+// proposal order, or with ErrRefused or ErrUnknown. After one proposal is refused, all later proposals of the
+// same term are refused too. later says that nobody waits for the outcome; see laterDelay.
 //
+// The batch is refused unless this node leads in the given term. Term 0 matches any term.
 // A node can be re-elected before its callers notice that the previous term has ended. Without the
 // term check, a caller's later proposals would enter the log although its earlier proposals were
 // refused [M11].
-func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err error)) {
-	n.propose(term, proposal{batch: batch, done: done})
-}
-
-func (n *Node) propose(term uint64, q proposal) {
-	if len(q.batch) > maxBatch {
-		q.done(nil, ErrTooLarge)
-	} else if !n.props.add(term, q) {
-		q.done(nil, ErrRefused)
+func (n *Node) Submit(term uint64, batch []byte, later bool, w Waiter) {
+	if len(batch) > maxBatch {
+		w.Done(nil, ErrTooLarge)
+	} else if !n.props.add(term, batch, later, w) {
+		w.Done(nil, ErrRefused)
 	}
 }
 
-// add queues q for the loop. If it returns false, the caller must refuse q itself.
-func (p *proposals) add(term uint64, q proposal) bool {
+// add queues a proposal for the loop. If it returns false, the caller must refuse the proposal itself.
+func (p *proposals) add(term uint64, batch []byte, later bool, w Waiter) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.current
 	if r == nil || term != 0 && r.term != term {
-		r = p.last // q will be refused, but only after the earlier proposals have completed
+		r = p.last // the proposal will be refused, but only after the earlier ones have completed
 	}
 	if r == nil {
 		return false
 	}
-	r.waiting, r.queued = append(r.waiting, q), r.queued+len(q.batch)
-	p.noteAddedLocked(r, &q)
+	if n := len(r.waiting); n == 0 || !r.waiting[n-1].fits(batch) {
+		data := draftBuffers.Get().(*[]byte)
+		*data = append((*data)[:0], make([]byte, entryHeader)...)
+		r.waiting = append(r.waiting, draft{data, make([]Waiter, 0, r.lastCount)})
+	}
+	r.waiting[len(r.waiting)-1].add(batch, w)
+	r.queued += uvarintLen(uint64(len(batch))) + len(batch)
+	p.noteAddedLocked(r, later)
 	return true
 }
 
@@ -160,48 +187,32 @@ func (p *proposals) dueLocked(r *leaderTerm, least int) bool {
 	return p.current == r && r.wanted && r.queued >= least && r.bytes < p.node.cfg.Limits.InFlightBytes
 }
 
-// gather builds the data of the next entry from the waiting proposals. It returns nil if there are
-// none, if they have fewer than least bytes, or if too many bytes are in flight. The result is valid
+// gather returns the data of the next entry. It returns nil if no proposals are waiting,
+// if they have fewer than least bytes, or if too many bytes are in flight. The result is valid
 // until the next call.
 func (p *proposals) gather(r *leaderTerm, least int) []byte {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	if !p.dueLocked(r, least) {
-		p.mu.Unlock()
 		return nil
 	}
-	n, size := 0, entryHeader
-	for n < len(r.waiting) {
-		size += binary.MaxVarintLen32 + len(r.waiting[n].batch)
-		if size > maxEntry && n > 0 {
-			break
-		}
-		n++
-	}
-	taken := r.waiting[:n:n]
-	r.waiting = r.waiting[n:]
-	if len(r.waiting) == 0 {
-		r.wanted = false
-		r.waiting = make([]proposal, 0, n) // the next entry probably has as many
-	}
+	d := r.waiting[0]
+	r.waiting = slices.Delete(r.waiting, 0, 1)
+	r.wanted, r.lastCount = len(r.waiting) > 0, len(d.waiters)
 	if len(r.inflight) == 0 {
 		r.first = r.next
 	}
-	first := r.next
-	r.next += uint64(n)
-	r.inflight = append(r.inflight, inflightEntry{taken, link.Now()})
-	for _, q := range taken {
-		r.bytes += int64(uvarintLen(uint64(len(q.batch))) + len(q.batch))
-		r.queued -= len(q.batch)
+	data := *d.data
+	appendEntryHeader(data[:0], r.nonce, r.next)
+	r.next += uint64(len(d.waiters))
+	r.inflight = append(r.inflight, inflightEntry{d.waiters, link.Now()})
+	r.bytes += int64(len(data))
+	r.queued -= len(data) - entryHeader
+	if p.gathered != nil {
+		draftBuffers.Put(p.gathered)
 	}
-	r.bytes += entryHeader
-	p.mu.Unlock()
-
-	p.buf = appendEntryHeader(p.buf[:0], r.nonce, first)
-	for _, q := range taken {
-		p.buf = binary.AppendUvarint(p.buf, uint64(len(q.batch)))
-		p.buf = append(p.buf, q.batch...)
-	}
-	return p.buf
+	p.gathered = d.data
+	return data
 }
 
 // drop undoes the last gather after raft has dropped the entry.
@@ -209,14 +220,14 @@ func (p *proposals) drop(r *leaderTerm, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	k := len(r.inflight) - 1
-	r.refused = append(r.refused, r.inflight[k].proposals...)
+	r.refused = append(r.refused, r.inflight[k].waiters...)
 	r.inflight = r.inflight[:k]
 	r.bytes -= int64(size)
 }
 
 // applied removes and returns the proposals of an entry that is being applied. It returns nil if
 // another process proposed the entry, or if the term's proposals have already completed.
-func (p *proposals) applied(nonce, first uint64, size int) []proposal {
+func (p *proposals) applied(nonce, first uint64, size int) []Waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.nonces[nonce]
@@ -224,13 +235,12 @@ func (p *proposals) applied(nonce, first uint64, size int) []proposal {
 		return nil
 	}
 	f := r.inflight[0]
-	r.inflight[0] = inflightEntry{}
-	r.inflight = r.inflight[1:]
-	r.first += uint64(len(f.proposals))
+	r.inflight = slices.Delete(r.inflight, 0, 1)
+	r.first += uint64(len(f.waiters))
 	r.bytes -= int64(size)
 	r.idleSince = link.Now()
 	p.node.commits.Add(r.idleSince - f.since)
-	return f.proposals
+	return f.waiters
 }
 
 // inFlight returns the size of r's entries that have not been applied.
@@ -249,7 +259,7 @@ func (p *proposals) conclude(r *leaderTerm) {
 	delete(p.nonces, r.nonce)
 	p.mu.Unlock()
 	for _, f := range inflight {
-		endAll(f.proposals, ErrUnknown)
+		endAll(f.waiters, ErrUnknown)
 	}
 	endAll(refused, ErrRefused)
 	for {
@@ -264,7 +274,9 @@ func (p *proposals) conclude(r *leaderTerm) {
 			return
 		}
 		p.mu.Unlock()
-		endAll(waiting, ErrRefused)
+		for _, d := range waiting {
+			endAll(d.waiters, ErrRefused)
+		}
 	}
 }
 
@@ -282,9 +294,9 @@ func (p *proposals) finish() {
 	}
 }
 
-func endAll(qs []proposal, err error) {
-	for _, q := range qs {
-		q.done(nil, err)
+func endAll(all []Waiter, err error) {
+	for _, w := range all {
+		w.Done(nil, err)
 	}
 }
 

@@ -13,18 +13,13 @@ const (
 	maxLater   = 256
 )
 
-// ProposeLater is like ProposeIn, for a batch whose outcome nobody waits for. It keeps its place in the order.
-func (n *Node) ProposeLater(term uint64, batch []byte, done func(result any, err error)) {
-	n.propose(term, proposal{batch: batch, done: done, later: true})
-}
-
-// noteAddedLocked decides whether the waiting proposals need an entry, now that q has joined them.
-func (p *proposals) noteAddedLocked(r *leaderTerm, q *proposal) {
-	switch {
-	case r.queued >= maxBatch, !r.wanted && (!q.later || len(r.waiting) >= maxLater):
+// noteAddedLocked decides whether the waiting proposals need an entry, now that one more has joined them.
+func (p *proposals) noteAddedLocked(r *leaderTerm, later bool) {
+	switch count := len(r.waiting[len(r.waiting)-1].waiters); {
+	case r.queued >= maxBatch, !r.wanted && (!later || count >= maxLater):
 		r.wanted = true
 		p.node.inbox.poke()
-	case !r.wanted && len(r.waiting) == 1:
+	case !r.wanted && count == 1:
 		r.idleSince = link.Now()
 		p.watchLocked(laterDelay)
 	}

@@ -12,10 +12,10 @@ func TestProposeLater(t *testing.T) {
 		applied := make(chan string, 2*maxLater)
 		later := func() string {
 			b := c.batch()
-			l.node.ProposeLater(0, []byte(b), func(_ any, err error) {
+			l.node.Submit(0, []byte(b), true, waiterFunc(func(_ any, err error) {
 				l.checker().outcome(b, err)
 				applied <- b
-			})
+			}))
 			return b
 		}
 		entries := func(do func()) int {

@@ -19,7 +19,7 @@ func TestTermsDoNotMix(t *testing.T) {
 	n.props.init(n)
 	var got []string
 	put := func(term uint64, name string) {
-		n.ProposeIn(term, []byte(name), func(_ any, err error) { got = append(got, fmt.Sprintf("%s: %v", name, err)) })
+		n.Submit(term, []byte(name), false, waiterFunc(func(_ any, err error) { got = append(got, fmt.Sprintf("%s: %v", name, err)) }))
 	}
 	r := n.props.begin(1)
 	put(1, "a")

@@ -37,6 +37,8 @@ func (c *Conn[T]) confirmAtOnce() bool {
 		c.Buf, c.Paid = c.Buf[:0], 0
 		return false
 	}
+	clear(c.Queue)
+	returnQueue(c.Queue)
 	c.Queue, w.text = nil, 0
 	written := 0
 	if c.opt.Leased() {

@@ -3,6 +3,7 @@ package duplex
 import (
 	"bytes"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,7 @@ type memory struct {
 
 	// Used only by the reader.
 	received int   // bytes of incomplete requests
+	inTurn   int   // see readerTurn
 	buffer   int   // size of the codec's read buffer, beyond the cost of an idle connection
 	charged  int64 // for that buffer and the incomplete requests
 	input    *budget.Hold
@@ -69,7 +71,7 @@ func (c *Conn[T]) reserveInput(space int) (int, error) {
 	if m.received == 0 {
 		m.buffer = (space + smallInput/2) &^ (smallInput - 1)
 	} else {
-		next = limits.NextBuffer(min(m.received+space, budget.FreeInput), inputCopies*budget.FreeInput)
+		next = min(limits.BufferGrowth*(m.received+space), inputCopies*budget.FreeInput)
 	}
 	if m.input == nil {
 		if m.received <= budget.FreeInput && c.chargeInput(m.buffer+next) {
@@ -112,6 +114,7 @@ func (m *memory) count(input []byte, err error) {
 func (c *Conn[T]) Handle(incomplete int, handle func()) {
 	m := &c.memory
 	size := m.received - incomplete
+	c.shareProcessor(size)
 	m.received, c.Turns.input = incomplete, nil
 	ownsHold := m.input != nil && incomplete <= smallInput
 	if ownsHold || size > smallInput/2 {
@@ -130,6 +133,17 @@ func (c *Conn[T]) Handle(incomplete int, handle func()) {
 		c.chargeInput(m.buffer)
 	}
 	handle()
+}
+
+// readerTurn is the bytes of requests after which a reader lets other goroutines run. A reader whose socket is never empty
+// would otherwise use its whole time slice, and hundreds of them would delay each step of another client's request by seconds.
+const readerTurn = 64 << 10
+
+func (c *Conn[T]) shareProcessor(requestSize int) {
+	if c.memory.inTurn += max(requestSize, 0) + overhead; c.memory.inTurn >= readerTurn {
+		c.memory.inTurn = 0
+		runtime.Gosched()
+	}
 }
 
 // A requestMemory is the memory of a request that has arrived completely. It is in the hold, or else in the account.

@@ -14,11 +14,28 @@ const (
 	leasePollInterval = 10 * time.Millisecond // interval between lease checks
 	flushTimeout      = time.Second           // limits AfterFlush, because the client may not be reading
 	maxReusedQueue    = 1024                  // maximum capacity of a queue slice that is reused
-	maxInitialQueue   = 32                    // maximum capacity of a new queue slice
 )
 
 // buffers is a pool of write buffers. A connection holds one only while it writes.
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
+
+// queues is a pool of the empty queues of all protocols, because an idle connection keeps none.
+var queues sync.Pool
+
+// takeQueue returns an empty queue, which may be nil.
+func takeQueue[T any]() []T {
+	if q, ok := queues.Get().(*[]T); ok {
+		return *q
+	}
+	return nil
+}
+
+// returnQueue keeps a queue without items for another connection.
+func returnQueue[T any](q []T) {
+	if cap(q) > 0 && cap(q) <= maxReusedQueue {
+		queues.Put(new(q[:0]))
+	}
+}
 
 // A writer is the state of the writing side of a connection. Conn.lock guards it.
 type writer struct {
@@ -28,7 +45,6 @@ type writer struct {
 	flushing  bool // Flush has not yet reported its data as sent
 	lastWrite time.Time
 	text      int // the Weight of Conn.Queue
-	lastBatch int // the initial capacity of the next queue, because an idle connection keeps none
 
 	pooled        *[]byte // where Conn.Buf came from; nil while the connection has no buffer
 	confirmedRead uint64  // see clientWaits
@@ -59,7 +75,7 @@ func (c *Conn[T]) enqueue(it T) bool {
 		return false
 	}
 	if c.Queue == nil {
-		c.Queue = make([]T, 0, c.writer.lastBatch)
+		c.Queue = takeQueue[T]()
 	}
 	if c.Queue = append(c.Queue, it); c.weigher != nil {
 		c.writer.text += c.weigher.Weight(&c.Queue[len(c.Queue)-1])
@@ -138,6 +154,9 @@ func (c *Conn[T]) run() {
 		batch, beatDue, last := c.Queue, w.beatDue && !c.Ending, c.Ending
 		parting := w.parting && !last
 		if c.Broken || len(batch) == 0 && !beatDue && !w.more && !parting {
+			clear(batch)
+			returnQueue(batch)
+			returnQueue(spare)
 			w.running, c.Queue = false, nil
 			c.returnBuffer()
 			c.Room.Broadcast()
@@ -148,7 +167,6 @@ func (c *Conn[T]) run() {
 			c.Room.Broadcast()
 		}
 		c.Queue, w.text, w.beatDue, w.more = spare[:0], 0, false, false
-		w.lastBatch = min(len(batch), maxInitialQueue)
 		c.lock.Unlock()
 		err := c.writeBatch(batch, beatDue, last)
 		if errors.Is(err, errDismissed) {

@@ -1,6 +1,8 @@
 package stomp
 
 import (
+	"sync"
+
 	"github.com/quorate/quorate/internal/broker"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
@@ -17,6 +19,36 @@ type reply struct {
 
 	sent      bool
 	followers []item // the deliveries that wait for the reply to their SUBSCRIBE
+
+	session  *session    // for done
+	done     func(error) // finish, bound once
+	reusable bool        // only session.mu.replies still refers to the reply
+}
+
+// sendReplies has the unused replies of SEND frames.
+var sendReplies = sync.Pool{New: func() any { return new(reply) }}
+
+// sendReplyFor is receiptFor and doneFunc for a SEND frame. The caller must not use the reply after the broker has accepted the message.
+func (s *session) sendReplyFor(f *frame.Frame) (r *reply, done func(error)) {
+	receipt, ok := f.Get("receipt")
+	if !ok {
+		return nil, s.done
+	}
+	if r = sendReplies.Get().(*reply); r.done == nil {
+		r.done = r.finish
+	}
+	r.receipt, r.requested, r.session = receipt, true, s
+	s.addPending(r)
+	return r, r.done
+}
+
+func (r *reply) finish(err error) {
+	if err != nil {
+		r.session.refuse(r, err)
+		return
+	}
+	r.reusable = true
+	r.session.ready(r)
 }
 
 // id returns the receipt ID that the client requested. r may be nil.
@@ -117,7 +149,10 @@ func (s *session) sendReply(r *reply) {
 	for _, it := range r.followers {
 		s.Add(it)
 	}
-	r.sent, r.followers = true, nil
+	if r.sent, r.followers = true, nil; r.reusable {
+		*r = reply{done: r.done}
+		sendReplies.Put(r)
+	}
 }
 
 // doneFunc returns the callback that the broker calls with the outcome of a frame.

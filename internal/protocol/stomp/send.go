@@ -24,7 +24,7 @@ func (s *session) send(f *frame.Frame) error {
 	if err != nil {
 		return err
 	}
-	r := s.receiptFor(f, false)
+	r, done := s.sendReplyFor(f)
 	p.NoReply, p.DefaultMode = r == nil, !choosesMode(f)
 	transformation := strings.Clone(f.Value("transformation")) // the next read may reuse f
 	mustBeMap := f.Value(frame.HeaderFormat) == frame.FormatMap
@@ -33,7 +33,7 @@ func (s *session) send(f *frame.Frame) error {
 			err = checkIsMap(m)
 		}
 		if err == nil {
-			err = s.bc.Send(p, m, t.brokerTx(), s.doneFunc(r))
+			err = s.bc.Send(p, m, t.brokerTx(), done)
 		}
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -143,15 +144,15 @@ func (n *node) apply(i wal.Index, batch []byte) any {
 	return n.store.Apply(i, 1, 0, batch)
 }
 
-func (n *node) Propose(batch []byte, done func(any, error)) {
+func (n *node) Propose(batch []byte, _ bool, done store.Completion) {
 	var result any
 	for _, to := range n.c.nodes {
 		if i := to.LastIndex() + 1; !to.down {
-			n.c.must(errors.Join(to.Append(&wal.State{Term: 1, Commit: i}, []wal.Entry{{Index: i, Term: 1, Data: batch}}), to.Sync()))
+			n.c.must(errors.Join(to.Append(&wal.State{Term: 1, Commit: i}, []wal.Entry{{Index: i, Term: 1, Data: bytes.Clone(batch)}}), to.Sync()))
 			result = to.apply(i, batch)
 		}
 	}
-	done(result, nil)
+	done.Finish(result, nil)
 }
 
 // catchUp starts a node that was down with a snapshot of the first node.

@@ -12,6 +12,7 @@ type scratch struct {
 	nested      []op
 	found       map[queuePos]messageInfo
 	entryCache  entryCache
+	results     resultMemory
 	observation Observation     // of the current batch
 	jobs        map[JobPos]*Job // prefetched from the index, keyed by the due time in the operation
 }
@@ -41,7 +42,7 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 		s.fail(fmt.Errorf("apply entry %d: %w", index, err))
 		return nil
 	}
-	r := newResult(countOutcomes(s.scratch.ops))
+	r := s.scratch.results.newResult(countOutcomes(s.scratch.ops))
 	s.recording.beginBatch(index, offset, s.mu.level)
 	for i := range s.scratch.ops {
 		o := &s.scratch.ops[i]
@@ -321,7 +322,7 @@ func (s *Store) resolve(o *op, out *Outcome) (live int) {
 		}
 	}
 	if live > 0 {
-		out.Seqs = make([]Seq, o.ntargets)
+		out.Seqs = carve(&s.scratch.results.seqs, o.ntargets)
 	}
 	return live
 }

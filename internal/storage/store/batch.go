@@ -27,9 +27,10 @@ type Enqueue struct {
 // Batch is not safe for concurrent use and must not be used after Propose.
 type Batch struct {
 	buf         []byte
-	pooled      *batchMemory // the first memory of buf and ends, if it can be reused
-	ends        []int        // end offset of each operation in buf
-	lists       int          // number of opTargets among ends
+	spare       []byte // the buffer of an earlier use, until buf takes it
+	reusable    bool   // see NewBatch
+	ends        []int  // end offset of each operation in buf
+	lists       int    // number of opTargets among ends
 	uploads     []pendingUpload
 	bytes       int          // total size, including uploaded bodies
 	unstageable bool         // contains an operation that cannot be staged

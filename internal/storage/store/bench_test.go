@@ -18,11 +18,11 @@ type nullLog struct {
 	at wal.Index
 }
 
-func (l *nullLog) Propose(batch []byte, done func(any, error)) {
+func (l *nullLog) Propose(batch []byte, _ bool, done Completion) {
 	l.at++
 	r := l.s.Apply(l.at, 1, 16, batch)
 	l.s.Settle(l.at, 1, nil)
-	done(r, nil)
+	done.Finish(r, nil)
 }
 
 func (l *nullLog) Entry(wal.Index) ([]byte, error) { return nil, wal.ErrCompacted }
@@ -92,8 +92,8 @@ func BenchmarkPropose(b *testing.B) {
 
 type discardLog struct{}
 
-func (discardLog) Propose(_ []byte, done func(any, error)) { done(nil, ErrUnknown) }
-func (discardLog) Entry(wal.Index) ([]byte, error)         { return nil, wal.ErrCompacted }
+func (discardLog) Propose(_ []byte, _ bool, done Completion) { done.Finish(nil, ErrUnknown) }
+func (discardLog) Entry(wal.Index) ([]byte, error)           { return nil, wal.ErrCompacted }
 
 func fill(b testing.TB, s *Store, q QueueID, n, size int) {
 	body := make([]byte, size)

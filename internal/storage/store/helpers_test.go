@@ -97,8 +97,8 @@ func (l *memLog) inherit() *memLog {
 	return next
 }
 
-func (l *memLog) Propose(batch []byte, done func(any, error)) {
-	done(l.commit(batch)[0], nil)
+func (l *memLog) Propose(batch []byte, _ bool, done Completion) {
+	done.Finish(l.commit(batch)[0], nil)
 }
 
 // commit puts batches in one entry and applies it.

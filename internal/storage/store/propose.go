@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -16,60 +17,34 @@ import (
 // entry is staged in pieces. In both cases a small final proposal makes the whole batch visible
 // atomically.
 func (s *Store) Propose(b *Batch, done func(Result, error)) {
-	if err := s.check(b); err != nil {
-		done(Result{}, err)
-		return
-	}
 	l := s.wlog.Load()
 	if l == nil {
-		done(Result{}, fmt.Errorf("%w: no log", ErrRefused))
+		done(Result{}, cmp.Or(s.check(b), fmt.Errorf("%w: no log", ErrRefused)))
 		return
 	}
-	s.propose(*l, b, done)
+	s.ProposeTo(*l, b, done)
 }
 
 // ProposeTo is like Propose but uses another view of the store's log, such as one that is valid for
 // a single term as master.
 func (s *Store) ProposeTo(l Log, b *Batch, done func(Result, error)) {
+	defer b.recycle()
 	if err := s.check(b); err != nil {
 		done(Result{}, err)
 		return
 	}
-	s.propose(l, b, done)
-}
-
-func (s *Store) propose(l Log, b *Batch, done func(Result, error)) {
-	if notes := b.notes; notes.spelled != nil {
-		defer notes.proposed()
-	}
-	if b.prepare != nil {
-		p := &proposal{s: s, log: l, b: b}
-		p.upload()
+	defer b.notes.proposed()
+	p := proposal{s: s, log: l, b: b}
+	switch p.upload(); {
+	case b.prepare != nil:
 		p.prepare(done)
-		return
-	}
-	if staged := b.needsStaging(); staged || len(b.uploads) > 0 {
-		p := &proposal{s: s, log: l, b: b}
-		p.upload()
-		if staged {
-			p.stage(done)
-			return
+	case b.needsStaging():
+		p.stage(done)
+	default:
+		if len(b.ends) == 0 && b.buf == nil {
+			b.allocate(0)
 		}
-	}
-	if len(b.ends) == 0 {
-		b.buf = make([]byte, batchHeadSize)
-	}
-	pooled := b.takePooled(l)
-	applied := func(r any, err error) {
-		if pooled != nil && err == nil {
-			recycle(pooled)
-		}
-		finish(r, err, done)
-	}
-	if patient, ok := l.(PatientLog); ok && b.later {
-		patient.ProposeLater(frame(b.buf, b.version, len(b.ends)), applied)
-	} else {
-		l.Propose(frame(b.buf, b.version, len(b.ends)), applied)
+		l.Propose(frame(b.buf, b.version, len(b.ends)), b.later, done)
 	}
 }
 
@@ -116,7 +91,11 @@ func (s *Store) checkPrepare(b *Batch) error {
 	return nil
 }
 
-func finish(r any, err error, done func(Result, error)) {
+// A Completion receives the outcome of a proposal.
+type Completion func(Result, error)
+
+// Finish calls done with r, which Apply has returned, or with err.
+func (done Completion) Finish(r any, err error) {
 	if err != nil {
 		done(Result{}, err)
 		return
@@ -144,7 +123,7 @@ func (p *proposal) newID() opaqueID {
 	return opaqueID{term, p.s.counter.Add(1)}
 }
 
-func ignore(any, error) {}
+func ignore(Result, error) {}
 
 // upload proposes the parts of the large bodies.
 func (p *proposal) upload() {
@@ -153,20 +132,29 @@ func (p *proposal) upload() {
 		appendWide(appendWide(p.b.buf[:u.at], id.term), id.counter)
 		for n := 0; n*PartSize < len(u.body); n++ {
 			part := u.body[n*PartSize : min((n+1)*PartSize, len(u.body))]
-			buf := p.control(opPart, id, uint64(n), len(part))
-			p.log.Propose(frame(append(buf, part...), 1, 1), ignore)
+			b := NewBatch()
+			b.allocate(maxControl + len(part))
+			b.buf = append(appendControl(b.buf, opPart, id, uint64(n), len(part)), part...)
+			p.log.Propose(frame(b.buf, 1, 1), false, ignore)
+			b.recycle()
 		}
 	}
 }
 
+// maxControl is the most that appendControl appends, in bytes.
+const maxControl = 1 + 5*binary.MaxVarintLen64
+
 // control starts a batch with a single upload or transaction operation. It reserves capacity for n
 // bytes, which the caller appends.
 func (p *proposal) control(t opType, id opaqueID, number uint64, n int) []byte {
+	return appendControl(make([]byte, batchHeadSize, batchHeadSize+maxControl+n), t, id, number, n)
+}
+
+func appendControl(buf []byte, t opType, id opaqueID, number uint64, n int) []byte {
 	size := uvarintLen(id.term) + uvarintLen(id.counter) + uvarintLen(number)
 	if t != opCommit {
 		size += stringLen(n)
 	}
-	buf := make([]byte, batchHeadSize, batchHeadSize+1+uvarintLen(uint64(size))+size)
 	buf = append(buf, byte(t))
 	for _, v := range []uint64{uint64(size), id.term, id.counter, number} {
 		buf = binary.AppendUvarint(buf, v)
@@ -181,17 +169,14 @@ func (p *proposal) control(t opType, id opaqueID, number uint64, n int) []byte {
 func (p *proposal) stage(done func(Result, error)) {
 	id := p.newID()
 	last, pieces := p.sendPieces(id)
-	p.log.Propose(frame(last, p.b.version, 1), ignore)
+	p.log.Propose(frame(last, p.b.version, 1), false, ignore)
 	n, final := p.b.Len(), p.control(opCommit, id, pieces, 0)
 	if c := p.b.commit; c != nil {
 		final = frame(append(final, c.buf[batchHeadSize:]...), c.version, 2)
 	} else {
 		final = frame(final, 1, 1)
 	}
-	p.b = nil // the pieces contain all of the data
-	p.log.Propose(final, func(r any, err error) {
-		finish(r, err, func(r Result, err error) { done(staged(r, n), err) })
-	})
+	p.log.Propose(final, false, func(r Result, err error) { done(staged(r, n), err) })
 }
 
 // sendPieces splits the operations into pieces and proposes all but the last. It returns the last
@@ -206,7 +191,7 @@ func (p *proposal) sendPieces(id opaqueID) (last []byte, pieces uint64) {
 	}
 	for i, end := range p.b.ends {
 		if i > 0 && end-from > stageSize && p.b.ends[i-1] > from {
-			p.log.Propose(frame(piece(p.b.ends[i-1]), p.b.version, 1), ignore)
+			p.log.Propose(frame(piece(p.b.ends[i-1]), p.b.version, 1), false, ignore)
 		}
 	}
 	last = piece(len(p.b.buf))

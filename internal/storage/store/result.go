@@ -100,24 +100,27 @@ type Result struct {
 	Ops []Outcome
 }
 
-// newResult returns a Result with capacity for n outcomes. Most batches have one outcome, or a second
-// for a tag or an acknowledgement. These are allocated together with the Result.
-func newResult(n int) *Result {
-	if n == 2 {
-		r := &struct {
-			Result
-			two [2]Outcome
-		}{}
-		r.Ops = r.two[:0]
-		return &r.Result
+// resultMemory allocates for many results at once. They are short-lived and refer to nothing else, so they keep no other memory.
+type resultMemory struct {
+	results  []Result
+	outcomes []Outcome
+	seqs     []Seq
+}
+
+// newResult returns a Result with capacity for n outcomes.
+func (m *resultMemory) newResult(n int) *Result {
+	r := &carve(&m.results, 1)[0]
+	r.Ops = carve(&m.outcomes, n)[:0]
+	return r
+}
+
+// carve returns n zero elements of a block, and replaces the block if it has too few.
+func carve[T any](block *[]T, n int) []T {
+	const blockLen = 64
+	if n > len(*block) {
+		*block = make([]T, max(n, blockLen))
 	}
-	if n != 1 {
-		return &Result{Ops: make([]Outcome, 0, n)}
-	}
-	r := &struct {
-		Result
-		one [1]Outcome
-	}{}
-	r.Ops = r.one[:0]
-	return &r.Result
+	part := (*block)[:n:n]
+	*block = (*block)[n:]
+	return part
 }

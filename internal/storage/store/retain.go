@@ -35,6 +35,7 @@ type retainedGeneration struct {
 
 	// Only the writer uses the following fields.
 	live  int64 // size of the bodies that were still needed at the last count
+	brief bool  // the segments are mostly garbage, and are kept only until the next generation is written
 	stale bool  // bodies may have been deleted since the last count
 }
 

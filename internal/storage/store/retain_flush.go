@@ -47,7 +47,7 @@ type retainedBody struct {
 func (f *flush) retainBodies() error {
 	w, g := &f.s.writer, f.sl.gen
 	log := f.s.segmentLog()
-	if log == nil || !f.isBurst() {
+	if log == nil || !f.isBurst() && !f.hasLargeBodiesInTransit() {
 		return nil
 	}
 	w.lastBurst = time.Now()
@@ -55,7 +55,9 @@ func (f *flush) retainBodies() error {
 		return nil
 	}
 	r := f.planRetention()
-	if least := f.s.o.RetainMin; r.gen.bytes == 0 || least > 0 && r.gen.bytes < max(least, g.log/2) {
+	least := f.s.o.RetainMin
+	r.gen.brief = least > 0 && r.gen.bytes < max(least, g.log/2)
+	if r.gen.bytes == 0 || r.gen.brief && !f.hasLargeBodiesInTransit() {
 		return nil
 	}
 	if err := r.link(log, f.ix); err != nil {
@@ -83,6 +85,12 @@ func (f *flush) isBurst() bool {
 		return g.unwritten > 0
 	}
 	return g.unwritten >= f.s.o.RetainMin && time.Since(g.halfFull) <= burstTime
+}
+
+// hasLargeBodiesInTransit reports whether a fast generation ends with many bytes of large bodies, although most were consumed.
+// The rest is probably on its way to a consumer, so its copy can wait for the next generation.
+func (f *flush) hasLargeBodiesInTransit() bool {
+	return f.s.o.RetainMin > 0 && f.chunkBytes() >= f.s.o.RetainMin/4 && time.Since(f.sl.gen.halfFull) <= burstTime
 }
 
 // segmentLog returns the store's log, or nil if its segments cannot be retained.

@@ -53,11 +53,13 @@ func (w *writer) releaseStep(ctx context.Context, quiet bool) (more bool, delay 
 // chooseRelease returns the generations to release next. These are all generations without pending
 // bodies, or else at most one whose bodies must be copied.
 func (w *writer) chooseRelease(r *retainedLog, quiet, overLimit bool) []*retainedGeneration {
-	var empty []*retainedGeneration
+	var empty, overdue []*retainedGeneration
 	sparsest, garbage := r.generations[0], int64(0)
 	for _, g := range r.generations {
 		if g.live == 0 {
 			empty = append(empty, g)
+		} else if g.brief && g.index < w.s.Low() {
+			overdue = append(overdue, g)
 		}
 		if garbage += g.bytes - g.live; g.bytes-2*g.live > sparsest.bytes-2*sparsest.live {
 			sparsest = g
@@ -66,6 +68,9 @@ func (w *writer) chooseRelease(r *retainedLog, quiet, overLimit bool) []*retaine
 	switch {
 	case len(empty) > 0:
 		return empty
+	case len(overdue) > 0:
+		return overdue[:1]
+
 	case r.generations[0].index <= w.sweptLow: // any segment may have messages that have left, also of other queues
 		return []*retainedGeneration{r.generations[0]}
 	case sparsest.bytes > 2*sparsest.live && (quiet || garbage > busyGarbage):

@@ -218,6 +218,27 @@ func TestRetainOnlyBursts(t *testing.T) {
 	}
 }
 
+// The shared bodies that a fast stream has in transit are not copied, unless they outlast the next generation.
+func TestBodiesInTransitAreRetainedBriefly(t *testing.T) {
+	for consumed, wantCopies := range map[Seq]int{40: 0, 38: 2} {
+		x := newRetainRig(t, memdisk.New(), func(o *Options) { o.RetainMin = 10 * rigBody })
+		consume := func(lo, hi Seq) {
+			x.consume(x.a, lo, hi)
+			x.consume(x.b, lo, hi)
+		}
+		x.send(40, x.a, x.b)
+		consume(1, 36)
+		x.s.mu.Lock()
+		x.s.mu.active.halfFull = time.Now().Add(time.Hour)
+		x.s.mu.Unlock()
+		x.expect(1)
+		consume(37, consumed)
+		if x.expect(0); x.indexedBodies() != wantCopies {
+			t.Errorf("%d bodies were copied, want %d", x.indexedBodies(), wantCopies)
+		}
+	}
+}
+
 // The writer releases all generations by itself when the burst is over, also after a restart.
 func TestReleaseAfterBurst(t *testing.T) {
 	t.Parallel()

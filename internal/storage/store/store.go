@@ -18,17 +18,11 @@ import (
 
 // Log is the store's interface to the replicated log.
 type Log interface {
-	// Propose submits a batch and takes ownership of it. done is called exactly once, in log order,
-	// with the result of Apply or with ErrRefused or ErrUnknown.
-	Propose(batch []byte, done func(result any, err error))
+	// Propose submits a batch, which it must not keep. It calls done.Finish exactly once, in log order, with the result
+	// of Apply or with ErrRefused or ErrUnknown. later lets it delay the batch; see Batch.Later.
+	Propose(batch []byte, later bool, done Completion)
 	// Entry returns the data of a committed entry above Store.Low.
 	Entry(i wal.Index) ([]byte, error)
-}
-
-// A PatientLog is a Log that can delay a batch; see Batch.Later.
-type PatientLog interface {
-	Log
-	ProposeLater(batch []byte, done func(result any, err error))
 }
 
 // A Store is the durable state machine. Apply and Settle must be called from a single goroutine.

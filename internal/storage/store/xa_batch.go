@@ -85,15 +85,11 @@ func (p *proposal) prepare(done func(Result, error)) {
 		n = 2
 	}
 	buf = appendPrepare(buf, id, pieces, p.b.prepare)
-	version := p.b.version
-	p.b = nil // the pieces contain all of the data
-	p.log.Propose(frame(buf, version, n), func(r any, err error) {
-		finish(r, err, func(r Result, err error) {
-			if err == nil {
-				r.Ops = r.Ops[len(r.Ops)-1:]
-			}
-			done(r, err)
-		})
+	p.log.Propose(frame(buf, p.b.version, n), false, func(r Result, err error) {
+		if err == nil {
+			r.Ops = r.Ops[len(r.Ops)-1:]
+		}
+		done(r, err)
 	})
 }
 

@@ -32,6 +32,13 @@ type Host struct {
 	sent int
 }
 
+// storeLog is the replicated log as the store expects it.
+type storeLog struct{ *replica.Node }
+
+func (l storeLog) Propose(batch []byte, _ bool, done store.Completion) {
+	l.Node.Propose(batch, done.Finish)
+}
+
 // Start opens the node on fs and returns when the node is the leader. If fs has no store, Start
 // bootstraps a new cluster. The node stops when the test ends.
 func Start(t testing.TB, fs *vfs.MemFS) *Host {
@@ -46,7 +53,7 @@ func Start(t testing.TB, fs *vfs.MemFS) *Host {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.Store.SetLog(h.Replica)
+	h.Store.SetLog(storeLog{h.Replica})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); _ = h.Replica.Run(ctx) }()

@@ -149,7 +149,7 @@ func (n *Node) EndTerm() {
 	n.mu.ended = n.cfg.MasterID
 	n.mu.Unlock()
 	drained := make(chan struct{})
-	n.Propose(nil, func(any, error) { close(drained) })
+	n.Propose(nil, false, func(store.Result, error) { close(drained) })
 	<-drained
 	n.Hold(false, false)
 }

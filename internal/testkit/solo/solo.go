@@ -4,6 +4,7 @@
 package solo
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"maps"
@@ -145,16 +146,16 @@ type termLog struct {
 	master uint64
 }
 
-func (l termLog) Propose(batch []byte, done func(any, error)) {
+func (l termLog) Propose(batch []byte, _ bool, done store.Completion) {
 	l.mu.Lock()
 	ended := l.master <= l.mu.ended
 	if !ended {
-		l.mu.waiting = append(l.mu.waiting, proposal{batch, done})
+		l.mu.waiting = append(l.mu.waiting, proposal{bytes.Clone(batch), done.Finish})
 		l.wake.Broadcast()
 	}
 	l.mu.Unlock()
 	if ended {
-		done(nil, store.ErrRefused)
+		done.Finish(nil, store.ErrRefused)
 	}
 }
 
@@ -286,10 +287,10 @@ func (n *Node) Hold(held, lost bool) {
 }
 
 // Propose queues a batch. It is part of the store's log interface.
-func (n *Node) Propose(batch []byte, done func(any, error)) {
+func (n *Node) Propose(batch []byte, _ bool, done store.Completion) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mu.waiting = append(n.mu.waiting, proposal{batch, done})
+	n.mu.waiting = append(n.mu.waiting, proposal{bytes.Clone(batch), done.Finish})
 	n.wake.Broadcast()
 }
 

@@ -225,9 +225,9 @@ type inbound struct {
 	up        atomic.Bool  // Up was called
 }
 
-// readAhead is the read buffer size. It holds many small frames. Larger fragments are read directly
-// into their payload.
-const readAhead = 16 << 10
+// readAhead is the read buffer size. It holds many small frames. It is less than a TLS record, so larger
+// fragments are read directly into their payload.
+const readAhead = 2 << 10
 
 func newInbound(m *Mesh, hello Hello, c *conn) *inbound {
 	in := &inbound{m: m, hello: hello, conn: c}
