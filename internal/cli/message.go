@@ -177,7 +177,7 @@ func messageOperation(do, short string) *cobra.Command {
 	var erase bool
 	if do == "remove" {
 		s, c.Long = removalOf(c), c.Long+eraseHelp
-		c.Flags().BoolVar(&erase, "erase", false, "destroy the selected messages for good in all their states, including consumed ones")
+		c.Flags().BoolVar(&erase, "erase", false, "destroy the selected messages permanently in all their states, including consumed ones")
 	} else {
 		s = reviewOf(c, do != "copy")
 	}

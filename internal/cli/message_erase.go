@@ -22,7 +22,7 @@ const eraseHelp = `
 The messages go to the bin. With --force, the command also erases the matching messages in the
 queue's history.
 
-With --erase, it destroys the selected messages for good, whether they are pending, in flight,
+With --erase, it destroys the selected messages permanently, whether they are pending, in flight,
 scheduled, dead, retained, in the bin or consumed. QUEUE then also stands for the topics with that
 name, unless it begins with queue:// or topic://. The command prints the counts by destination and
 state. The exit status is 1 if a message remains. It is safe to repeat, and needs the role admin.`

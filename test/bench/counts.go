@@ -42,11 +42,17 @@ func beginCounting(s system) *counting {
 		}
 	}
 	// The kernel's counts are read last here and first in end, so that they exclude the requests for metrics.
-	own, err := c.ownCounts()
-	c.err = errors.Join(c.err, err)
+	first, err1 := c.ownCounts()
+	own, err2 := c.ownCounts()
 	c.before = c.kernelCounts()
+	if c.err = errors.Join(c.err, err1, err2); c.err != nil {
+		return c
+	}
 	for i, counts := range own {
 		copy(c.before[i], counts)
+		for k := 1; k < len(counts); k++ { // a reading allocates after it has taken its figures
+			c.before[i][k] += counts[k] - first[i][k]
+		}
 	}
 	return c
 }

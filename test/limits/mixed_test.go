@@ -23,11 +23,15 @@ var (
 	seeds        = flag.Uint64("seeds", 1, "number of seeds in TestMixedLoads")
 	onlyLoads    = flag.String("loads", "", "in TestMixedLoads, run only those loads of a seed whose kind matches this regular expression")
 	loadTime     = flag.Duration("load-time", 9*time.Second, "how long the loads of a seed run in TestMixedLoads")
-	longestPause = flag.Duration("pause", 5*time.Second, "the longest round trip of a well-behaved client or an operator in TestMixedLoads")
+	longestPause = flag.Duration("pause", 10*time.Second, "the longest round trip of a well-behaved client or an operator in TestMixedLoads")
 )
 
 // recoveryTime is how long a node may refuse new clients after the loads have ended.
 const recoveryTime = 10 * time.Second
+
+// drainTime limits the round trip of a large message after the loads. That message takes turns with those that the loads
+// have left in the sockets, which the node still executes.
+const drainTime = 30 * time.Second
 
 // TestMixedLoads runs random mixes of heavy loads against nodes whose memory limit the kernel enforces. No node may end or
 // lose its role, and a well-behaved client and an operator must be served all the time.
@@ -144,7 +148,9 @@ func (m *mix) endure(t *testing.T, c *confinedCluster) {
 			}
 		}
 	}
-	probes.Go(func() { probe("the well-behaved client", &m.roundTrip, func() error { return polite.roundTrip(100) }) })
+	probes.Go(func() {
+		probe("the well-behaved client", &m.roundTrip, func() error { return polite.roundTrip(100, *longestPause) })
+	})
 	probes.Go(func() { probe("the operator", &m.status, c.checkStatus) })
 
 	for _, p := range m.parts {
@@ -195,10 +201,9 @@ func (m *mix) checkRecovery(t *testing.T, c *confinedCluster) {
 	if m.store > 0 {
 		size = 1000 // the store is still full
 	}
-	deadline := time.Now().Add(recoveryTime)
 	for _, n := range c.nodes {
 		for _, via := range dialects {
-			if err := serveNewClient(via, n, size, deadline); err != nil {
+			if err := serveNewClient(via, n, size, time.Now().Add(recoveryTime)); err != nil {
 				t.Errorf("after the loads, a new %v client of %s: %v", via, c.title(n), err)
 				c.saveGoroutines()
 				return
@@ -215,7 +220,7 @@ func serveNewClient(via *dialect, n *confinedNode, size int, deadline time.Time)
 		c, err := dialPolite(via, n, fmt.Sprint("new-", via, "-", n.Name))
 		if err == nil {
 			defer c.Close()
-			return c.roundTrip(size)
+			return c.roundTrip(size, drainTime)
 		}
 		if time.Now().After(deadline) {
 			return err

@@ -16,8 +16,8 @@ import (
 
 // A politeClient is a well-behaved client with a destination of its own. It has one persistent message under way at a time.
 type politeClient interface {
-	// roundTrip sends, receives and acknowledges a message of size bytes, within longestPause.
-	roundTrip(size int) error
+	// roundTrip sends, receives and acknowledges a message of size bytes, within a time limit.
+	roundTrip(size int, limit time.Duration) error
 	io.Closer
 }
 
@@ -48,8 +48,8 @@ type politeQueue struct {
 	sent  int
 }
 
-func (c *politeQueue) roundTrip(size int) error {
-	deadline := time.Now().Add(*longestPause)
+func (c *politeQueue) roundTrip(size int, limit time.Duration) error {
+	deadline := time.Now().Add(limit)
 	if err := errors.Join(c.SetReadDeadline(deadline), c.SetWriteDeadline(deadline)); err != nil {
 		return err
 	}
@@ -117,8 +117,8 @@ func dialPoliteMQTT(address, topic string) (politeClient, error) {
 
 func (c politeMQTT) Close() error { return c.conn.Close() }
 
-func (c politeMQTT) roundTrip(size int) error {
-	err := c.conn.SetDeadline(time.Now().Add(*longestPause))
+func (c politeMQTT) roundTrip(size int, limit time.Duration) error {
+	err := c.conn.SetDeadline(time.Now().Add(limit))
 	if err == nil {
 		_, err = c.conn.Write((&mqtt.Publish{QoS: 1, ID: 1, Topic: c.topic, Payload: noise()[:size]}).Append(nil, mqtt.V5))
 	}

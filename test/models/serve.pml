@@ -7,7 +7,7 @@
  *     Stand    loop.campaign and raft's votes. A term and its vote are flushed before they are sent.
  *     Record   node Node.commitTermRecord
  *     Open     node Node.startMaster, after the term record is applied [M8]
- *     Client   a proposal by the master of that term (ProposeIn) [M11]
+ *     Client   a proposal by the master of that term (Submit) [M11]
  *     Send     an append arrives
  *     Flush    writer.flush, and only then the response
  *     Commit   raft's rule, then applier.apply and the confirmation, for entries on the leader's own disk

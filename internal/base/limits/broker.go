@@ -42,7 +42,7 @@ var connections = []Limit{
 	{Resource: "Deliveries that wait for a consumer's credit or window", Scope: "consumer", Source: "broker/master.maxSuspended", Unit: Bytes,
 		Beyond: "Dispatch to that consumer pauses."},
 	{Resource: "Acknowledgements and delivery counts that wait for the log", Scope: "broker", Source: "broker/master.maxUnlogged",
-		Beyond: "Dispatch pauses for each queue or subscription that has more than 32 of them."},
+		Beyond: "Dispatch pauses for each queue or subscription that has more than 32 of them. The limit shrinks with `broker.memory`."},
 	{Resource: "Remembered messages that are too large for a consumer", Scope: "consumer and queue", Source: "broker/master.maxDeclined",
 		Beyond: "The consumer skips every message that is at least as large as the smallest of them."},
 }

@@ -45,3 +45,19 @@ func TestConfiguredQuotaCanBeReachedOnASmallNode(t *testing.T) {
 		t.Errorf("%d bytes are too few for the queues", n)
 	}
 }
+
+func TestGrowingBuffersWasteLittle(t *testing.T) {
+	for _, total := range []int{16<<10 + 1, 100_000, 1 << 20, 1<<20 + 100} {
+		garbage := 0
+		for have := 16 << 10; have < total; {
+			next := NextBuffer(have, total)
+			if next <= have || next > BufferGrowth*have || next > total {
+				t.Fatalf("a buffer for %d bytes grows from %d to %d", total, have, next)
+			}
+			garbage, have = garbage+have, next
+		}
+		if garbage > 16<<10+total/3+8 {
+			t.Errorf("a frame of %d bytes leaves %d bytes of smaller buffers", total, garbage)
+		}
+	}
+}

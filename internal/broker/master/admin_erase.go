@@ -199,7 +199,7 @@ func (e *eraser) rounds(ctx context.Context) error {
 	for n := 1; ; n++ {
 		err := e.round(ctx)
 		settled := len(e.unsettled) == 0
-		if err != nil || n == maxEraseRounds || settled && n >= minEraseRounds {
+		if isLast := n == maxEraseRounds || settled && n >= minEraseRounds; err != nil || isLast {
 			return err
 		}
 		if !settled && timing.Sleep(ctx, eraseRoundWait) != nil {

@@ -52,7 +52,9 @@ func (e *eraser) erasePages(ctx context.Context, q history.Query, reports bool) 
 	}
 	for done := false; !done; {
 		page, err := ms.cfg.History.Read(ctx, q)
-		if err != nil {
+		if errors.Is(err, history.ErrBehind) {
+			return &broker.Error{Kind: broker.KindInUse, Op: eraseOp, Err: err}
+		} else if err != nil {
 			return &broker.Error{Kind: broker.KindInternal, Op: eraseOp, Err: err}
 		}
 		permitted := page.Messages[:0]

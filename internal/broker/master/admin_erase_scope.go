@@ -118,5 +118,6 @@ func (all patterns) coverOriginOf(m *message.Message) bool {
 		return false
 	}
 	topic := textProperty(m, propTopic)
-	return !m.Original.IsZero() && all.coverAny(m.Original) || topic != "" && all.coverAny(message.Topics(topic))
+	fromSelected := !m.Original.IsZero() && all.coverAny(m.Original)
+	return fromSelected || topic != "" && all.coverAny(message.Topics(topic))
 }

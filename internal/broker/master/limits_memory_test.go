@@ -365,3 +365,30 @@ func TestQueueWithoutAConsumerPaysForItsMachine(t *testing.T) {
 		}
 	})
 }
+
+// A shard can be slower than the log, for example with many selectors. Its backlog must then hold the senders back.
+func TestSlowShardHoldsBackPersistentSends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fitting = 20
+		r, q := newRig(t, func(c *Config) { c.Shards, c.Limits.InFlight = 1, fitting*leastWeight }), queueNamed("q")
+		c, resume := r.connect("c"), make(chan struct{})
+		c.send(persistent(q, "creates the queue"), nil)
+		r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { <-resume }})
+		var confirmed atomic.Int64
+		go func() {
+			for range 3 * fitting {
+				if err := c.trySend(persistent(q, "x"), nil); err != nil {
+					t.Error(err)
+				}
+				confirmed.Add(1)
+			}
+		}()
+		if synctest.Wait(); confirmed.Load() != fitting {
+			t.Errorf("%d tiny messages wait for the shard, want %d", confirmed.Load(), fitting)
+		}
+		close(resume)
+		if synctest.Wait(); confirmed.Load() != 3*fitting {
+			t.Errorf("only %d sends were confirmed", confirmed.Load())
+		}
+	})
+}

@@ -92,7 +92,8 @@ func (ms *master) copyForQueue(r *Replay, c *history.Consumed) replayCopy {
 // keepsIn reports whether the rules would store a message in a queue.
 func (r *router) keepsIn(queue message.Destination, m *message.Message) bool {
 	rt, err := r.plannedRoute(m.Destination)
-	return err == nil && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == queue && !l.keepsNothing && l.takes(m) })
+	keepsIt := func(l leg) bool { return l.to == queue && !l.keepsNothing && l.takes(m) }
+	return err == nil && slices.ContainsFunc(rt.legs, keepsIt)
 }
 
 // addressedTo returns m, which belongs to the caller, with the destination to which a routing rule may have forwarded it.

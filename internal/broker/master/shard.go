@@ -487,7 +487,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	d.address(s.master)
 	d.Message, d.topic = box.withDelay(d.Message, e), box.topicCounters(d.Destination)
 	if f.Consumer.Room != nil {
-		d.size = int64(e.Size)
+		d.size = f.Consumer.Room.Weigh(e)
 	}
 	d.large = box.useTurn(l, m)
 	d.measure(m)

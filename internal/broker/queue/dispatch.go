@@ -275,7 +275,7 @@ func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 	}
 	m.shrunk = false
 	if c.Room != nil {
-		c.Room.Fill(int64(e.Size))
+		c.Room.Fill(c.Room.Weigh(e))
 	}
 	e.consumer = c
 	m.set(e, Delivered)

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 const (
@@ -100,8 +101,9 @@ func (w *StreamWriter) Close() {
 func (w *StreamWriter) Run(out io.Writer, before func() error) error {
 	defer w.Close()
 	var spare []byte
+	var yieldFrom time.Time
 	for range w.wake {
-		runtime.Gosched() // goroutines that are about to queue frames join this batch
+		yieldFrom = yieldUnlessBusy(yieldFrom)
 		w.mu.Lock()
 		buf, large, flushed, closed := w.buf, w.large, w.flushed, w.closed
 		w.buf, w.large, w.flushed = spare[:0], nil, nil
@@ -128,6 +130,21 @@ func (w *StreamWriter) Run(out io.Writer, before func() error) error {
 		}
 	}
 	return nil
+}
+
+// yieldUnlessBusy lets the goroutines that are about to queue frames join a batch, unless the time is before from. It returns
+// the next such time. On an overloaded node, a yield waits behind every other goroutine, and so delays all clients of the edge.
+func yieldUnlessBusy(from time.Time) time.Time {
+	const slow, pauseFactor = 5 * time.Millisecond, 50
+	began := time.Now()
+	if began.Before(from) {
+		return from
+	}
+	runtime.Gosched()
+	if took := time.Since(began); took > slow {
+		return began.Add(pauseFactor * took)
+	}
+	return from
 }
 
 func write(out io.Writer, buf []byte, large []largeFrame) error {

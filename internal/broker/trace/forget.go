@@ -27,7 +27,8 @@ func (t *Term) Forget(ids map[uint64]struct{}, emptied Places) {
 func (c *chunk) forget(ids map[uint64]struct{}, emptied Places) {
 	gone := make([]bool, len(c.labels))
 	for i, l := range c.labels {
-		gone[i] = emptied != nil && l != nil && !l.destination.IsZero() && emptied(l.destination, l.durable)
+		isPlace := l != nil && !l.destination.IsZero()
+		gone[i] = isPlace && emptied != nil && emptied(l.destination, l.durable)
 	}
 	erased := func(rec entry) bool {
 		_, named := ids[rec.id]

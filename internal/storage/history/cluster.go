@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
@@ -32,6 +33,10 @@ const (
 	maxEmptyParts = 16
 )
 
+// ErrBehind is the error of a query for remains that needs a running member which has not applied the latest entries. Such
+// a member must not count as silent, because an erasure would then take the whole period from it.
+var ErrBehind = errors.New("this node may have a part of the history that the others lack, and is still catching up: repeat the request later")
+
 // A request has a Query or a Search. The answer is a part or a Found.
 type request struct {
 	Query   *Query
@@ -49,6 +54,8 @@ func (h *History) Serve(ctx context.Context, conn io.ReadWriter) error {
 		return err
 	}
 	switch err := h.awaitErasure(ctx, &r); {
+	case err != nil && r.Query != nil && r.Query.Remains:
+		return gob.NewEncoder(conn).Encode(part{Behind: true})
 	case err != nil:
 		return fmt.Errorf("wait for the erasure in entry %d: %w", r.Erased, err)
 	case r.Search != nil:
@@ -169,10 +176,12 @@ func (h *History) readAnywhere(ctx context.Context, q *Query) (part, error) {
 	if err != nil || best.Gap == nil {
 		return best, err
 	}
-	var silent []string
+	var silent, behind []string
 	for _, peer := range h.peers() {
 		var p part
 		switch err := peer.ask(ctx, request{Query: q, Erased: h.store.LastErasure()}, &p); {
+		case err == nil && p.Behind:
+			behind = append(behind, peer.Name)
 		case err != nil || !p.answers(q):
 			silent = append(silent, peer.Name)
 		case p.Gap == nil:
@@ -182,6 +191,9 @@ func (h *History) readAnywhere(ctx context.Context, q *Query) (part, error) {
 		case p.Next.before(best.Next):
 			best = p
 		}
+	}
+	if len(behind) > 0 {
+		return part{}, fmt.Errorf("%s: %w", strings.Join(behind, ", "), ErrBehind)
 	}
 	best.Gap.Silent = silent
 	return best, ctx.Err()

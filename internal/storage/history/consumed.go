@@ -38,6 +38,7 @@ type part struct {
 	Hidden   *Gap // no other node would show them either, so they do not end a part; nil if there is a Gap
 	Next     Cursor
 	Current  bool // see answers
+	Behind   bool // the part is empty; see ErrBehind
 }
 
 type encoded struct {

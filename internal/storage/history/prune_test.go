@@ -650,6 +650,9 @@ func TestLaggingPeerDoesNotAnswer(t *testing.T) {
 		peer.down = false
 		n.want(Query{From: start}, "gap")
 		n.wantSteps(Search{IDs: []string{"ID:2"}}, "gap")
+		if page, err := n.Read(t.Context(), Query{Queue: "q", Remains: true}); !errors.Is(err, ErrBehind) {
+			t.Errorf("the search of an erasure got %+v and %v, want ErrBehind", page, err)
+		}
 	})
 }
 

@@ -28,6 +28,8 @@ const maxSublevels = 24
 
 // An index wraps the Pebble database. All access to Pebble goes through it.
 type index struct {
+	spilled spilledBodies // only in the index of a Spill
+
 	name        string // base name of the directory
 	fs          vfs.FS
 	dir         string

@@ -54,7 +54,6 @@ type Spill struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
-	written   writtenBodies
 	unchecked atomic.Int64 // bytes appended since throttle last found the index within its limits
 	mu        struct {
 		sync.Mutex
@@ -229,8 +228,8 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64, inFile bool) (*ind
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetIfFailedLocked()
-	if size > s.o.Limit-s.mu.bytes {
-		return nil, nil, fmt.Errorf("%w: %d bytes of %d", ErrSpillFull, s.mu.bytes, s.o.Limit)
+	if used := s.usageLocked(); size > s.o.Limit-used {
+		return nil, nil, fmt.Errorf("%w: %d bytes of %d", ErrSpillFull, used, s.o.Limit)
 	}
 	if s.mu.ix != nil && s.mu.ix.full.Load() {
 		return nil, nil, errSpillDiskFull
@@ -276,11 +275,18 @@ func (s *Spill) unreserve(key uint64, l *spillList, size int64) (ended bool) {
 	return l.n == 0
 }
 
-// Usage returns the total size of the spilled messages in bytes.
+// Usage returns the total size of the spilled messages in bytes. A shared body counts once; see sharedFile.
 func (s *Spill) Usage() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.bytes
+	return s.usageLocked()
+}
+
+func (s *Spill) usageLocked() int64 {
+	if s.mu.ix == nil {
+		return s.mu.bytes
+	}
+	return s.mu.bytes - s.mu.ix.spilled.saved.Load()
 }
 
 // Close closes the spill and removes its files. It may be called more than once.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"weak"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,7 +17,7 @@ import (
 )
 
 // A large body is spilled to a file of its own, because Pebble's memory grows with its largest value. The copies for the
-// subscribers of a topic are hard links to that file. The body is thus written once, and the file system counts its users.
+// subscribers of a topic are hard links to that file. The body is thus written once.
 
 const (
 	// maxInlineBody is the size in bytes of the largest body that the index holds itself.
@@ -40,32 +41,61 @@ type bodyAddress struct {
 
 // A writtenBody is a file with the content of a body. It may have been removed since.
 type writtenBody struct {
-	path     string
-	checksum uint32
+	path string
+	bodyFile
 }
 
-// writtenBodies has the latest file of each body that was spilled recently.
-type writtenBodies struct {
+// spilledBodies is the state of the files of one index. All links to a file have its number as their name.
+type spilledBodies struct {
 	mu     sync.Mutex
-	last   uint64 // the number of the latest file
-	latest map[bodyAddress]writtenBody
+	last   uint64                      // the highest number of a file
+	latest map[bodyAddress]writtenBody // of the bodies that were spilled recently
+	shared map[uint64]sharedFile       // by number
+	saved  atomic.Int64                // the sum of sharedFile.saving for all further links
+}
+
+// A sharedFile has more than one link.
+type sharedFile struct {
+	further int
+	saving  int64 // a further link counts as maxInlineBody, which keeps the number of links within bounds
 }
 
 // next returns the number for a new file, and the body's earlier file, if any.
-func (w *writtenBodies) next(body bodyAddress) (number uint64, earlier writtenBody) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.last++
-	return w.last, w.latest[body]
+func (b *spilledBodies) next(body bodyAddress) (number uint64, earlier writtenBody) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.last++
+	return b.last, b.latest[body]
 }
 
-func (w *writtenBodies) remember(body bodyAddress, file writtenBody) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.latest == nil || len(w.latest) >= maxWrittenBodies {
-		w.latest = map[bodyAddress]writtenBody{}
+// add records a new file, or a further link to one.
+func (b *spilledBodies) add(body bodyAddress, file writtenBody, linked bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.shared == nil {
+		b.shared = map[uint64]sharedFile{}
 	}
-	w.latest[body] = file
+	if b.latest == nil || len(b.latest) >= maxWrittenBodies {
+		b.latest = map[bodyAddress]writtenBody{}
+	}
+	if b.latest[body] = file; linked {
+		saving := int64(file.size - maxInlineBody)
+		b.shared[file.number] = sharedFile{b.shared[file.number].further + 1, saving}
+		b.saved.Add(saving)
+	}
+}
+
+// release records that a link to a file is gone.
+func (b *spilledBodies) release(number uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f := b.shared[number]
+	b.saved.Add(-f.saving)
+	if f.further--; f.further > 0 {
+		b.shared[number] = f
+	} else {
+		delete(b.shared, number)
+	}
 }
 
 // bodyDir returns the directory for the files of a list.
@@ -80,12 +110,12 @@ func (s *Spill) bodyPath(ix *index, key uint64, f bodyFile) string {
 // writeBody gives a body a file in the directory of a list. After an error, there is no such file.
 func (s *Spill) writeBody(ix *index, key uint64, body []byte) (bodyFile, error) {
 	address := bodyAddress{weak.Make(&body[0]), len(body)}
-	number, earlier := s.written.next(address)
-	f := bodyFile{number, len(body), earlier.checksum}
-	path := s.bodyPath(ix, key, f)
-	err := s.o.FS.MkdirAll(s.bodyDir(ix, key), 0o750)
-	if err == nil && (earlier.path == "" || s.o.FS.Link(earlier.path, path) != nil) { // a file can have only so many links
-		f.checksum, err = crc32.Checksum(body, castagnoli), s.createBody(path, body)
+	number, earlier := ix.spilled.next(address)
+	f, err := earlier.bodyFile, s.o.FS.MkdirAll(s.bodyDir(ix, key), 0o750)
+	linked := err == nil && earlier.path != "" && s.o.FS.Link(earlier.path, s.bodyPath(ix, key, f)) == nil // a file can have only so many links
+	if err == nil && !linked {
+		f = bodyFile{number, len(body), crc32.Checksum(body, castagnoli)}
+		err = s.createBody(s.bodyPath(ix, key, f), body)
 	}
 	switch {
 	case isNoSpace(err):
@@ -93,7 +123,7 @@ func (s *Spill) writeBody(ix *index, key uint64, body []byte) (bodyFile, error) 
 	case err != nil:
 		return bodyFile{}, err
 	}
-	s.written.remember(address, writtenBody{path, f.checksum})
+	ix.spilled.add(address, writtenBody{s.bodyPath(ix, key, f), f}, linked)
 	return f, nil
 }
 
@@ -131,14 +161,26 @@ func (s *Spill) readBody(ix *index, key uint64, f bodyFile) ([]byte, error) {
 // removeBodies removes files of a list. A file that stays goes with the list's directory, or with the index.
 func (s *Spill) removeBodies(ix *index, key uint64, files ...bodyFile) {
 	for _, f := range files {
-		s.warnUnremoved(s.o.FS.Remove(s.bodyPath(ix, key, f)))
+		err := s.o.FS.Remove(s.bodyPath(ix, key, f))
+		if s.warnUnremoved(err); err == nil {
+			ix.spilled.release(f.number)
+		}
 	}
 }
 
 // endList removes the directory of a list that has become empty.
 func (s *Spill) endList(ix *index, key uint64, l *spillList) {
-	if l.hasFiles {
-		s.warnUnremoved(s.o.FS.RemoveAll(s.bodyDir(ix, key)))
+	if !l.hasFiles {
+		return
+	}
+	names, err := s.o.FS.List(s.bodyDir(ix, key))
+	for _, name := range names {
+		if number, err := strconv.ParseUint(name, 16, 64); err == nil {
+			ix.spilled.release(number)
+		}
+	}
+	if !isNotExist(err) {
+		s.warnUnremoved(errors.Join(err, s.o.FS.RemoveAll(s.bodyDir(ix, key))))
 	}
 }
 

@@ -87,7 +87,7 @@ func (s *Spill) indexToReclaim() (ix *index, empty bool, live int64) {
 	} else if ix != nil {
 		ix.users.Add(1)
 	}
-	return ix, empty, s.mu.bytes
+	return ix, empty, s.usageLocked()
 }
 
 func (s *Spill) compact(ix *index, live int64) error {

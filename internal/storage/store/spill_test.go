@@ -384,6 +384,9 @@ func TestSpillWritesASharedBodyOnce(t *testing.T) {
 	}
 	add(1, 1)
 	add(2, 1)
+	if got, want := s.Usage(), 2*spilledSize(0, 0)+int64(len(body)+maxInlineBody); got != want {
+		t.Errorf("two copies count as %d bytes, want %d", got, want)
+	}
 	drop(1)
 	add(3, 1)
 	add(4, 1)
@@ -395,6 +398,12 @@ func TestSpillWritesASharedBodyOnce(t *testing.T) {
 		if got, err := s.Load(key, SpillPlace{}, 1, 1); len(got) != 1 || !bytes.Equal(got[0].Body, body) {
 			t.Errorf("list %d has another body: %v", key, err)
 		}
+		if err := s.Remove(key, SpillPlace{Seq: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.Usage() != 0 {
+		t.Errorf("the empty spill counts %d bytes", s.Usage())
 	}
 }
 
