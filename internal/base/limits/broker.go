@@ -41,6 +41,8 @@ var connections = []Limit{
 		Beyond: "Dispatch pauses for the consumers that hold the most, until they acknowledge. If the node is close to the memory limit of its container, only 16 are free. With `advisoryForConsumed`, the messages count too."},
 	{Resource: "Deliveries that wait for a consumer's credit or window", Scope: "consumer", Source: "broker/master.maxSuspended", Unit: Bytes,
 		Beyond: "Dispatch to that consumer pauses."},
+	{Resource: "Sends and copies that wait for the log or their queue, at 1 KiB each or more; shrinks with `broker.memory`", Scope: "broker", Value: InFlightMemory.Base, Unit: Bytes,
+		Beyond: "Senders take turns."},
 	{Resource: "Acknowledgements and delivery counts that wait for the log", Scope: "broker", Source: "broker/master.maxUnlogged",
 		Beyond: "Dispatch pauses for each queue or subscription that has more than 32 of them. The limit shrinks with `broker.memory`."},
 	{Resource: "Remembered messages that are too large for a consumer", Scope: "consumer and queue", Source: "broker/master.maxDeclined",

@@ -35,6 +35,7 @@ type op struct {
 	bytes      int64       // in-flight bytes that are released when the op is applied
 	shardBytes int64       // in-flight bytes that the shards release after handling the message; the pipeline releases them if the op fails
 	claimed    int64       // see usage.claim
+	backlog    int64       // bytes in the workBacklog
 	room       reservation // released when the op has had its effect
 	noReply    bool        // no client waits for the op
 	ready      bool        // the outcome is known
@@ -141,6 +142,7 @@ func (o *op) outcome(res store.Result, err error) {
 		o.c.master.usage.applied.Add(o.claimed)
 		o.c.master.admission.release(o.bytes)
 	}
+	o.setBacklog(0) // an earlier request of this connection must not hold up the other senders
 	p := &o.c.pipe
 	p.mu.Lock()
 	o.ready, o.err = true, err
@@ -163,6 +165,7 @@ func (o *op) countUnlogged(sign int64) {
 // add appends o, which the log may delay if delayed is set. It reports whether a client now waits behind a delayed op.
 func (p *pipeline) add(o *op, delayed bool) (waits bool) {
 	o.countUnlogged(1)
+	o.setBacklog(o.weight())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ops = append(p.ops, o)
@@ -205,6 +208,7 @@ func (p *pipeline) nextEffect(applied bool) *op {
 	for ; p.acted < len(p.ops) && p.ops[p.acted].ready; p.acted++ {
 		o := p.ops[p.acted]
 		o.countUnlogged(-1)
+		o.setBacklog(0)
 		if p.err != nil {
 			o.err = p.err
 		} else if broker.EndsConnection(o.err) {

@@ -370,9 +370,11 @@ func TestQueueWithoutAConsumerPaysForItsMachine(t *testing.T) {
 func TestSlowShardHoldsBackPersistentSends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const fitting = 20
-		r, q := newRig(t, func(c *Config) { c.Shards, c.Limits.InFlight = 1, fitting*leastWeight }), queueNamed("q")
+		r, q := newRig(t, func(c *Config) { c.Shards = 1 }), queueNamed("q")
 		c, resume := r.connect("c"), make(chan struct{})
 		c.send(persistent(q, "creates the queue"), nil)
+		synctest.Wait()
+		r.b.current().work.limit = (fitting - 1) * copyWeight
 		r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { <-resume }})
 		var confirmed atomic.Int64
 		go func() {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/storage/store"
@@ -35,6 +36,7 @@ type master struct {
 	sessions    sessions
 	router      router
 	admission   admission
+	work        workBacklog
 	memory      termMemory
 	deliveries  *queue.Deliveries
 	arrivals    arrivals
@@ -107,7 +109,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	ms.deferred.master, ms.handover.master, ms.relays.master = ms, ms, ms
 	ms.router.master, ms.duplicates.master, ms.identities.master = ms, ms, ms
 	ms.branches.init(ms)
-	ms.admission.limit = cfg.Limits.InFlight
+	ms.admission.limit, ms.work.limit = cfg.Limits.InFlight, cfg.Limits.Budget.Of(limits.InFlightMemory)
 	ms.trace.init(ms)
 	ms.accounts.init(ms)
 	ms.reloader.init(ms)

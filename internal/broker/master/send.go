@@ -229,6 +229,7 @@ func (c *localConn) admit(op string, by *broker.Principal, sends []outgoing, ack
 			}
 		}
 	}
+	c.master.work.await(c.Ctx)
 	if err := c.holdRelayedSends(sends); err != nil {
 		return a, err
 	}
@@ -359,8 +360,8 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 // that received it.
 func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 	var offline map[*shard][]storedCopy
-	many := s.stored > store.Width()/16 // 1,024
-	weight := max(s.size/int64(max(s.stored, 1)), copyWeight)
+	many := s.stored > store.Width()/16        // 1,024
+	weight := s.size / int64(max(s.stored, 1)) // the message no longer counts as in flight
 	for i, box := range s.boxes[:s.stored] {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {
 			n++
@@ -376,8 +377,7 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue
 			}
-			box.shard.master.admission.take(weight) // a shard can be slower than the log
-			box.shard.arrive(event{kind: evArrive, box: box, from: from, msg: s.msg, bytes: weight, missing: s.missing, lane: s.lane(i), seq: uint64(out.Seqs[i]), failed: s.failed})
+			box.shard.arrive(event{kind: evArrive, box: box, from: from, msg: s.msg, weight: weight, missing: s.missing, lane: s.lane(i), seq: uint64(out.Seqs[i]), failed: s.failed})
 		}
 	}
 	for shard, copies := range offline {

@@ -54,10 +54,6 @@ func (c *localConn) weighRequest(op string, sends []outgoing) (w requestWeight, 
 	return w, c.master.usage.checkCopies(op, copies)
 }
 
-// leastWeight is the memory of the smallest message on its way through the log and the shards, and copyWeight that of each
-// further copy, in bytes. Tiny messages would otherwise fill the bytes in flight with seconds of work, behind which every other sender waits.
-const leastWeight, copyWeight = 2 << 10, 1 << 10
-
 // weigh adds the copies of a routed message to s.size. It returns the size of the message, and that
 // of its further stored copies. earlier is the size of the preceding messages of the request.
 func (s *outgoing) weigh(u *usage, earlier int64) (own, copies int64) {
@@ -65,7 +61,7 @@ func (s *outgoing) weigh(u *usage, earlier int64) (own, copies int64) {
 		own, copies = int64(s.msg.Size()), s.copyBytes()
 		s.size = own*int64(max(len(s.boxes)-s.stored, 1)) + copies // each copy that is not logged may have to be spilled
 	}
-	s.size = max(s.size, u.fanOutWeight(s.topics, own, earlier), leastWeight+copyWeight*int64(max(len(s.boxes)-1, 0)))
+	s.size = max(s.size, u.fanOutWeight(s.topics, own, earlier))
 	return own, copies
 }
 

@@ -52,6 +52,7 @@ type event struct {
 	arrival     uint64   // see arrivals; may be 0
 	failed      failures // failed deliveries of msg before it arrived
 	bytes       int64    // in-flight bytes to release after the event is handled
+	weight      int64    // bytes in the workBacklog, until the event is handled
 	consumer    *queue.Consumer
 	entries     []*queue.Entry
 	why         queue.Reason  // for evReturn
@@ -87,6 +88,7 @@ type shard struct {
 	alarms     alarms
 	paged      int64      // bytes of the pages of this round; see loader.unhandled
 	handled    int64      // bytes in flight of the events of this round; see releaseHandled
+	worked     int64      // their event.weight
 	arrival    uint64     // the highest event.arrival that was handled
 	time       int64      // last reading of the clock, in milliseconds since 1970
 	unscanned  []*mailbox // mailboxes with messages from earlier masters that need one expiry scan
@@ -216,7 +218,7 @@ func (s *shard) handle(ev *event) {
 	default:
 		s.acknowledge(ev)
 	}
-	s.handled += ev.bytes
+	s.handled, s.worked = s.handled+ev.bytes, s.worked+ev.weight
 	if ev.box != nil {
 		s.mark(ev.box)
 	}
@@ -389,6 +391,8 @@ func (s *shard) releaseHandled() {
 		s.master.admission.release(s.handled)
 		s.handled = 0
 	}
+	s.master.work.add(-s.worked)
+	s.worked = 0
 }
 
 // act runs one machine: it expires, trims and dispatches messages, and sets the next alarm.
@@ -487,7 +491,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	d.address(s.master)
 	d.Message, d.topic = box.withDelay(d.Message, e), box.topicCounters(d.Destination)
 	if f.Consumer.Room != nil {
-		d.size = f.Consumer.Room.Weigh(e)
+		d.size = int64(e.Size)
 	}
 	d.large = box.useTurn(l, m)
 	d.measure(m)
@@ -567,7 +571,7 @@ func (s *shard) flushCounts() {
 
 // An inbox passes values from many goroutines to one, in order. It has no size limit and never
 // blocks a sender. It stays bounded because each sender has a limit of its own: the bytes in
-// flight, the prefetch, or one page per mailbox.
+// flight, the workBacklog, the prefetch, or one page per mailbox.
 type inbox[T any] struct {
 	mu    sync.Mutex
 	items []T

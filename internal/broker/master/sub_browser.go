@@ -278,7 +278,7 @@ func (b *browser) deliver(e *queue.Entry) {
 	d := b.sub.newDelivery(broker.Delivery{Message: m, Destination: b.at.Load().destination(m), Redelivered: e.Redelivered, Count: e.Count})
 	d.address(b.sub.conn.master)
 	if room := b.sub.conn.room; room != nil {
-		d.size = room.Weigh(e)
+		d.size = int64(e.Size)
 		room.Fill(d.size)
 	}
 	if !b.sub.push(d) {

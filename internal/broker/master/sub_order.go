@@ -64,6 +64,8 @@ func (s *subscription) beginTurns() {
 
 // arrive posts an event with a new message.
 func (s *shard) arrive(ev event) {
+	ev.weight = max(ev.weight, copyWeight*int64(max(len(ev.sources), 1)))
+	s.master.work.add(ev.weight)
 	if a := &s.master.arrivals; a.conns.Load() > 0 {
 		sources := ev.sources
 		if ev.box != nil && ev.box.stats.consumers.Load() == 1 {

@@ -9,7 +9,7 @@ import (
 // to it. Consumers of any machine may share a ByteBudget. While it is full, they receive nothing
 // regardless of their credit, and their messages stay in the queue.
 //
-// A machine adds the weight of each Entry that it delivers, and the caller subtracts it. Each machine
+// A machine adds the Size of each Entry that it delivers, and the caller subtracts it. Each machine
 // may exceed the limit by one message. A ByteBudget is safe for concurrent use.
 type ByteBudget struct {
 	used   atomic.Int64

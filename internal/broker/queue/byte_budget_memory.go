@@ -31,18 +31,6 @@ func (r *ByteBudget) Join(all *Deliveries) {
 	r.all, r.pending.account, r.unacked.account = all, all.unwritten, all.budget.Account(budget.Deliveries)
 }
 
-// leastDelivery is the memory of the smallest delivery on its way to a socket, in bytes. Tiny messages would otherwise
-// put seconds of work before the deliveries and answers of an edge's other clients.
-const leastDelivery = 2 << 10
-
-// Weigh returns the bytes with which the delivery of e counts against r.
-func (r *ByteBudget) Weigh(e *Entry) int64 {
-	if cmp.Or(r.shared, r).all == nil {
-		return int64(e.Size)
-	}
-	return max(int64(e.Size), leastDelivery)
-}
-
 // Limit returns the bytes at which r currently becomes full.
 func (r *ByteBudget) Limit() int64 {
 	if r.Scarce() {

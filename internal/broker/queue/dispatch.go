@@ -275,7 +275,7 @@ func (m *Machine) deliver(e *Entry, c *Consumer, now int64) bool {
 	}
 	m.shrunk = false
 	if c.Room != nil {
-		c.Room.Fill(c.Room.Weigh(e))
+		c.Room.Fill(int64(e.Size))
 	}
 	e.consumer = c
 	m.set(e, Delivered)

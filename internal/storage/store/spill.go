@@ -76,7 +76,8 @@ type spillList struct {
 	n     uint64
 	bytes int64 // a shared body counts in each of its lists
 
-	hasFiles bool // see bodyDir
+	hasFiles  bool  // see bodyDir
+	fileBytes int64 // the part of bytes that is not in the index
 }
 
 // A SpillPlace is a position in a list. Positions are ordered by Lane, then Seq, then Sub. The zero
@@ -202,7 +203,7 @@ func (s *Spill) append(key uint64, p SpillPlace, header, body []byte) error {
 	if err := s.throttle(indexed); err != nil {
 		return err
 	}
-	ix, l, err := s.reserve(key, p, size, inFile)
+	ix, l, err := s.reserve(key, p, size, size-indexed)
 	if err != nil {
 		return err
 	}
@@ -217,14 +218,14 @@ func (s *Spill) append(key uint64, p SpillPlace, header, body []byte) error {
 			s.removeBodies(ix, key, file)
 		}
 	}
-	if err != nil && s.unreserve(key, l, size) {
+	if err != nil && s.unreserve(key, l, size, size-indexed) {
 		s.endList(ix, key, l)
 	}
 	return err
 }
 
 // reserve counts a message that is about to be written to a list.
-func (s *Spill) reserve(key uint64, p SpillPlace, size int64, inFile bool) (*index, *spillList, error) {
+func (s *Spill) reserve(key uint64, p SpillPlace, size, fileBytes int64) (*index, *spillList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetIfFailedLocked()
@@ -246,7 +247,7 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64, inFile bool) (*ind
 	if p.Less(l.head) {
 		l.head = p
 	}
-	l.hasFiles = l.hasFiles || inFile
+	l.hasFiles, l.fileBytes = l.hasFiles || fileBytes > 0, l.fileBytes+fileBytes
 	l.n++
 	l.bytes += size
 	s.mu.bytes += size
@@ -254,7 +255,7 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64, inFile bool) (*ind
 }
 
 // unreserve undoes reserve for a message that could not be written. It reports whether that has ended the list.
-func (s *Spill) unreserve(key uint64, l *spillList, size int64) (ended bool) {
+func (s *Spill) unreserve(key uint64, l *spillList, size, fileBytes int64) (ended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.lists[key] != l { // the index has failed and all of its lists were dropped
@@ -267,7 +268,7 @@ func (s *Spill) unreserve(key uint64, l *spillList, size int64) (ended bool) {
 		return false
 	}
 	l.n--
-	l.bytes -= size
+	l.bytes, l.fileBytes = l.bytes-size, l.fileBytes-fileBytes
 	s.mu.bytes -= size
 	if l.n == 0 {
 		delete(s.mu.lists, key)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/base/platform"
 	"github.com/quorate/quorate/internal/storage/disk"
 )
 
@@ -135,8 +136,9 @@ func (s *Spill) createBody(path string, body []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.CopyN(file, bytes.NewReader(body), int64(len(body))); err == nil { // a vfs.File may change what it writes
-		_, err = file.SyncTo(int64(len(body))) // starts the write, because unwritten pages count against a container's memory
+	_, err = io.CopyN(file, bytes.NewReader(body), int64(len(body))) // a vfs.File may change what it writes
+	if fd := file.Fd(); fd != vfs.InvalidFd {
+		platform.StartWriteback(fd, 0, int64(len(body))) // unwritten pages count against a container's memory
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
 		return errors.Join(err, s.o.FS.Remove(path))

@@ -76,7 +76,7 @@ func (s *Spill) reclaim() {
 	}
 }
 
-// indexToReclaim returns the current index. If the spill is empty, the index is detached from the
+// indexToReclaim returns the current index, and the bytes of messages in it. If the spill is empty, the index is detached from the
 // spill. Otherwise the caller must call users.Done on it.
 func (s *Spill) indexToReclaim() (ix *index, empty bool, live int64) {
 	s.mu.Lock()
@@ -87,7 +87,10 @@ func (s *Spill) indexToReclaim() (ix *index, empty bool, live int64) {
 	} else if ix != nil {
 		ix.users.Add(1)
 	}
-	return ix, empty, s.usageLocked()
+	for _, l := range s.mu.lists {
+		live += l.bytes - l.fileBytes
+	}
+	return ix, empty, live
 }
 
 func (s *Spill) compact(ix *index, live int64) error {

@@ -179,6 +179,9 @@ func (s *Spill) removed(key uint64, c *spillRemoval, requested uint64) {
 	l.head = c.head
 	l.n -= c.n
 	l.bytes -= c.bytes
+	for _, f := range c.files {
+		l.fileBytes -= int64(f.size)
+	}
 	if l.n == 0 {
 		c.bytes += l.bytes
 		delete(s.mu.lists, key)
