@@ -8,7 +8,7 @@ import (
 	"weak"
 )
 
-// bodies is a hash table of large bodies that does not keep them in memory.
+// bodies is a hash table of bodies that does not keep them in memory.
 type bodies [1024]atomic.Pointer[weakBody]
 
 type weakBody struct {
@@ -21,6 +21,15 @@ type weakBody struct {
 // the disk or from the master.
 func (b *Budget) Intern(body []byte) []byte {
 	if len(body) <= FreeInput {
+		return body
+	}
+	return b.InternSmall(body)
+}
+
+// InternSmall is Intern for a body that many subscribers probably read at about the same time. It skips only tiny ones.
+func (b *Budget) InternSmall(body []byte) []byte {
+	const tiny = 1 << 10
+	if len(body) <= tiny {
 		return body
 	}
 	slot := &b.bodies[crc32.ChecksumIEEE(body)%uint32(len(b.bodies))]

@@ -23,7 +23,10 @@ const (
 )
 
 // A margin is the space below one limit, in bytes.
-type margin struct{ used, free, reserve int64 }
+type margin struct {
+	used, free, reserve int64
+	overdraft           int64 // small backlogs with consumers may go this far beyond the limit; see usage.spillOverdraft
+}
 
 // spares reports whether a request of size bytes leaves the reserve alone. An almost empty store takes any
 // request, because one that is larger than the limit would otherwise wait forever.
@@ -33,9 +36,9 @@ func (m margin) spares(size int64) bool { return m.free-size >= m.reserve || m.u
 // the free space, and a request takes at most half, so each destination leaves space for the next one.
 // The last quarter of the reserve is for destinations with consumers, which give the space back.
 func (m margin) admits(size int64, b backlog) bool {
-	usable := m.free
+	usable := m.free + m.overdraft
 	if b.unattended {
-		usable -= m.reserve / 4
+		usable = m.free - m.reserve/4
 	}
 	return m.spares(size) || 4*b.bytes+2*size <= usable
 }
@@ -46,7 +49,11 @@ type margins [3]margin
 // margins returns the margins that remain after bytes that the last measurement has not seen.
 func (s *diskUsage) margins(unmeasured int64) margins {
 	used, reserve := s.used.Load()+unmeasured, s.reserve.Load()
-	return margins{{used, s.left.Load() - unmeasured, reserve}, {used, s.files.Load(), reserve}, {used, s.disk.Load(), s.diskReserve.Load()}}
+	return margins{
+		{used: used, free: s.left.Load() - unmeasured, reserve: reserve},
+		{used: used, free: s.files.Load(), reserve: reserve},
+		{used: used, free: s.disk.Load(), reserve: s.diskReserve.Load()},
+	}
 }
 
 func (all margins) spare(size int64) bool {
@@ -239,7 +246,19 @@ func (u *usage) spillMargins(inFlight int64) margins {
 	for i := range all {
 		all[i].used, all[i].free = u.master.cfg.Limits.Temp-u.temp.left.Load(), all[i].free-inFlight
 	}
+	all[0].overdraft = u.spillOverdraft()
 	return all
+}
+
+// spillOverdraft returns the bytes beyond tempUsage that small backlogs with consumers may use. A large backlog can take
+// the whole reserve, because its messages in memory spill after they were admitted.
+func (u *usage) spillOverdraft() int64 { return u.master.cfg.Limits.Temp / 8 }
+
+// withinOverdraft reports whether only tempUsage is exhausted, and so little that the reserve's rule still decides.
+func (u *usage) withinOverdraft(size int64) bool {
+	left := u.temp.left.Load()
+	isOverdrawn := u.master.cfg.Spill != nil && left <= 0 && left > -u.spillOverdraft()
+	return isOverdrawn && size <= u.temp.disk.Load() && u.spillLimit(u.master.admission.limit/4) == nil
 }
 
 // spillReserve is storeReserve for the copies of s that may spill. own is the request's part of the bytes in flight.

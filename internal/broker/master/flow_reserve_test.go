@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/broker/policy"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 const smallStore = 1 << 20
@@ -180,6 +181,27 @@ func TestAFullSpillStopsOnlyItsFillers(t *testing.T) {
 			a.send(persistent(topicNamed("other"), "fits"), nil)
 		})
 	}
+}
+
+// The messages that a backlog has in memory can spill at any time, and take the reserve with them.
+func TestAnOverfullSpillStopsOnlyItsFillers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, spill := spillRig(t, 4000, func(c *Config) { c.Limits.Temp, c.Limits.SendTimeout = smallStore, -1 })
+		a := r.connect("a")
+		send := func(queue string) error {
+			defer synctest.Wait()
+			m := sized(queueNamed(queue), 10_000)
+			m.Persistent = false
+			return a.trySend(m, nil)
+		}
+		a.subscribe(broker.Spec{Destination: queueNamed("hog"), Prefetch: 1})
+		untilRefused(t, func() error { return send("hog") })
+		r.must(spill.Append(math.MaxUint32, store.SpillPlace{Seq: 1}, nil, make([]byte, smallStore+1000-spill.Usage())))
+		awaitMeasurement()
+		r.churn(false)
+		wantKind(t, send("hog"), broker.KindResourceLimit)
+		wantKind(t, send("unattended"), broker.KindResourceLimit)
+	})
 }
 
 // A sender that outruns its consumer waits for that consumer, and not for a measurement. It does so even with sendFailIfNoSpace.

@@ -292,6 +292,9 @@ func (u *usage) fullFor(s *outgoing, size int64) *limit {
 
 // exhausted is fullFor without the reserves.
 func (u *usage) exhausted(s *outgoing, size int64) *limit {
+	if !s.logged() && u.withinOverdraft(size) {
+		return nil
+	}
 	return cmp.Or(u.full(s.logged(), size), u.volatileCopyLimit(s))
 }
 

@@ -59,4 +59,10 @@ func (o *op) weight() (n int64) {
 	return n
 }
 
-func (s *outgoing) weight() int64 { return sendWeight + copyWeight*int64(len(s.boxes)) }
+func (s *outgoing) weight() int64 {
+	copies := len(s.boxes)
+	for _, t := range s.topics {
+		copies += t.topic.subscribers.Load().len()
+	}
+	return sendWeight + copyWeight*int64(copies)
+}

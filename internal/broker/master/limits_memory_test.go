@@ -394,3 +394,55 @@ func TestSlowShardHoldsBackPersistentSends(t *testing.T) {
 		}
 	})
 }
+
+func TestSubscribersShareABodyFromTheSpill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4000, func(*Config) {})
+		topic, sender, subscribers := topicNamed("t"), r.connect("sender"), []*client{r.connect("a"), r.connect("b")}
+		for _, c := range subscribers {
+			c.subscribe(broker.Spec{Destination: topic, Prefetch: 1})
+		}
+		const count = 5
+		for range count {
+			m := sized(topic, 10_000)
+			m.Persistent = false
+			sender.send(m, nil)
+		}
+		for i := range count {
+			var bodies [][]byte
+			for _, c := range subscribers {
+				d := await(t, c.got)
+				bodies = append(bodies, d.Message.Body)
+				ack(t, d, false)
+				synctest.Wait()
+			}
+			if i == count-1 && &bodies[0][0] != &bodies[1][0] {
+				t.Error("each subscriber has its own copy of the body")
+			}
+		}
+	})
+}
+
+// Requests wait for the log with the weight of all their copies, because those appear together.
+func TestCopiesForSubscribersWeighBeforeTheyExist(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const subscribers = 10
+		r, topic := newRig(t, nil), topicNamed("t")
+		for range subscribers {
+			r.connect("").subscribe(broker.Spec{Destination: topic})
+		}
+		c := r.connect("c")
+		c.send(persistent(queueNamed("q"), "creates the queue"), nil)
+		synctest.Wait()
+		resume := r.log.pause()
+		r.must(c.c.Send(broker.Producer{}, persistent(queueNamed("q,topic://t"), "x"), nil, nil))
+		weight := r.b.current().work.bytes.Load()
+		resume()
+		if want := int64(sendWeight + (1+subscribers)*copyWeight); weight != want {
+			t.Errorf("the send weighs %d bytes, want %d", weight, want)
+		}
+		if synctest.Wait(); r.b.current().work.bytes.Load() != 0 {
+			t.Errorf("%d bytes are left", r.b.current().work.bytes.Load())
+		}
+	})
+}

@@ -176,7 +176,11 @@ func unspilled(box *mailbox, r *store.Spilled) (*queue.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Body = box.shard.master.cfg.Limits.Budget.Intern(r.Body)
+	if memory := box.shard.master.cfg.Limits.Budget; box.dest.Kind.IsTopic() { // the windows of subscribers count on sharing
+		m.Body = memory.InternSmall(r.Body)
+	} else {
+		m.Body = memory.Intern(r.Body)
+	}
 	e := box.entryAt(queue.Place{Lane: r.Place.Lane, Seq: r.Place.Seq, Sub: r.Place.Sub}, m)
 	e.Volatile = true
 	return e, nil
