@@ -32,7 +32,8 @@ func TestRefusal(t *testing.T) {
 			stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q", "selector:REGEX('"+strings.Repeat(`\\pL`, 100)+"', a#)")},
 		{"durable subscriptions with long selectors", limits.Durables / 30, "maxDurableSubscriptions|maxConsumers",
 			stompFrames(never, "SUBSCRIBE", "id:#", "destination:/topic/t", "activemq.subscriptionName:#", "selector:"+strings.Repeat("a+", 4000)+"b=#")},
-		{"stored MQTT sessions with long client ids", limits.BaseMemory*3/4/len(longName) + 100, "0x97", mqttSessions("#" + longName)},
+		// The sweep of offline sessions makes room once a minute.
+		{"stored MQTT sessions with long client ids", 2 * limits.BaseMemory / len(longName), "0x97", mqttSessions("#" + longName)},
 		{"stored MQTT subscriptions with long filters", limits.BaseMemory * 3 / 4 / len(longName), "0x97", mqttOfflineSubscriptions(100, "#"+longName)},
 		{"retained messages with long topics", limits.BaseMemory*3/4/len(longName) + 1, "0x97", mqttRetained("#" + longName)},
 		{"durable subscriptions", limits.Durables, "0x97", mqttSubscriptions(10_000, 1, true, "t/#")},

@@ -132,8 +132,8 @@ const (
 	DurableBytes    = 1600
 	ConsumerBytes   = 2688 // includes the state machine of its queue, or of its pending topic messages
 	MachineBytes    = 1408 // the state machine of a queue that has non-persistent messages and no consumer
-	ProducerBytes   = 448
-	MatchBytes      = 640 // per queue that a wildcard matches, or per TopicsPerMatch matched topics
+	ProducerBytes   = 896  // an AMQP link, which takes the most
+	MatchBytes      = 640  // per queue that a wildcard matches, or per TopicsPerMatch matched topics
 	RetainedBytes   = 160
 )
 
