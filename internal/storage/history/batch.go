@@ -3,7 +3,6 @@ package history
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/internal/storage/store"
@@ -152,9 +151,7 @@ func (r *consumedReader) shorten(b *batch) {
 func (r *consumedReader) loadHeader(c *candidate) {
 	header, err := r.bytes(c.header)
 	switch r.read += len(header); {
-	case errors.Is(err, errPruned) && r.q.Remains:
-		c.excluded = true
-	case err != nil || len(header) == 0:
+	case err != nil || len(header) == 0: // a pruning also leaves out damaged bytes, which another node may have
 		c.missing = reasonLost
 	case r.q.hides(c.place, header, &r.headers):
 		c.missing = reasonHidden
