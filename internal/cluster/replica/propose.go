@@ -97,7 +97,7 @@ func (p *proposals) init(n *Node) {
 	p.nonces = make(map[uint64]*leaderTerm)
 }
 
-// Propose is Submit in any term, for an outcome that somebody waits for.
+// Propose calls Submit for any term, and does not allow the proposal to be delayed.
 func (n *Node) Propose(batch []byte, done func(result any, err error)) {
 	n.Submit(0, batch, false, waiterFunc(done))
 }
@@ -105,7 +105,7 @@ func (n *Node) Propose(batch []byte, done func(result any, err error)) {
 // Submit appends a copy of batch to the log, in one entry with other waiting batches. It never blocks. w
 // is called exactly once: either with the result of Machine.Apply, by the applier and in
 // proposal order, or with ErrRefused or ErrUnknown. After one proposal is refused, all later proposals of the
-// same term are refused too. later says that nobody waits for the outcome; see laterDelay.
+// same term are refused too. If later is set, the proposal may be delayed; see laterDelay.
 //
 // The batch is refused unless this node leads in the given term. Term 0 matches any term.
 // A node can be re-elected before its callers notice that the previous term has ended. Without the

@@ -8,7 +8,7 @@
 // A second goroutine therefore takes over reading. Requests that must stay behind the blocked
 // request wait in its request queue, a Line. Incomplete, blocked and waiting requests draw on the
 // connection's account in the node's budget. At its limit, reading pauses. A third goroutine then reports the client's
-// disconnect, or the lasting pause, to the broker; see [Client]. A busy reader lets other goroutines run at short intervals.
+// disconnect, or the long pause, to the broker; see [Client]. A busy reader lets other goroutines run at short intervals.
 //
 // # Writing
 //

@@ -136,7 +136,7 @@ func (s *Spill) createBody(path string, body []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyN(file, bytes.NewReader(body), int64(len(body))) // a vfs.File may change what it writes
+	_, err = io.CopyN(file, bytes.NewReader(body), int64(len(body))) // a vfs.File may modify the buffer passed to Write
 	if fd := file.Fd(); fd != vfs.InvalidFd {
 		platform.StartWriteback(fd, 0, int64(len(body))) // unwritten pages count against a container's memory
 	}

@@ -95,7 +95,7 @@ func wasRemoved(ix *index, k []byte) bool {
 	return scan(ix.db, k, append(slices.Clone(k), 0), func(_, _ []byte) error { return errStopScan }) == nil
 }
 
-// A spilledValue is what the index has about a message; see spillKeyLen.
+// A spilledValue is the record of a message in the index; see spillKeyLen.
 type spilledValue struct {
 	file         bodyFile
 	header, body []byte
